@@ -1,4 +1,4 @@
-//! A consensus testbed and a classroom of network failures: one seed, two systems, one verdict.
+//! A consensus testbed: a key-value store on openraft runs in turmoil's deterministic network simulator, under injected faults.
 //!
 //! * **Test your service**: the attribute [`macro@test`] makes a seeded chaos test of a function that returns a
 //!   [`Service`](harness::Service). `docs/TESTING.md` is the tutorial.
@@ -21,13 +21,14 @@
 //!
 //! * [`harness`]: `cargo test` for your own service, with the attribute [`macro@test`] and a [`prelude`].
 //! * `cli` (feature `cli`): the command, to which other crates add commands and systems.
+//! * `strategy` (feature `proptest`): proptest strategies for fault schedules.
 //! * `campaign` (feature `cli`): what a sweep found, on one machine or on many, as one page.
 //! * [`report`]: output for people and scripts. [`sweep`]: many seeds on all cores.
 //! * [`shrink`](mod@shrink): finds the same violation with fewer faults, operations and hosts.
 //! * [`run`](mod@run): from a scenario to an outcome; [`run::compare`](mod@run::compare) drives several systems alike.
 //! * [`clients`]: the clients of a system. [`scenario`]: the file format. [`check`]: the checks, one property per file.
 //! * [`systems`]: the systems under test. [`history`]: what clients asked and were answered.
-//! * [`sim`]: the simulated world. [`fault`]: faults as data.
+//! * [`sim`]: the simulators. [`fault`]: faults as data.
 //! * [`net`]: sockets with tokio's interface, on the hosts of a run.
 //! * [`host`]: network, clock, disk and randomness of a node.
 //! * [`kv`]: the store. [`trace`]: the event log and its digest. [`rng`]: all entropy of a run.
@@ -60,6 +61,8 @@ pub mod run;
 pub mod scenario;
 pub mod shrink;
 pub mod sim;
+#[cfg(feature = "proptest")]
+pub mod strategy;
 pub mod sweep;
 pub mod systems;
 pub mod trace;

@@ -4,7 +4,7 @@ use schism::fault::aim::{Aim, Moment};
 use schism::fault::kinds::{Clock, FaultKind, Isolate, Kill, Messages, PowerLoss};
 use schism::fault::model::{Chaos, Fault, Target};
 use schism::run::System;
-use schism::run::{Options, Run, compare, run};
+use schism::run::{Options, Run, Simulator, compare, run};
 use schism::scenario::{Scenario, load};
 use schism::trace::What;
 
@@ -49,15 +49,18 @@ fn a_fault_acts_at_its_moment_and_its_record_replays_without_it() {
         aimed(2000, (Moment::SnapshotInstalled, 0), Kill { target: there() }),
     ];
     let scenario = small(faults);
-    for seed in 0..3 {
-        let first = ran(&scenario, seed);
+    let simulators = [(Simulator::Turmoil, scenario.timing.tick_ms), (Simulator::Fast, 1)];
+    for ((simulator, tick_ms), seed) in
+        simulators.into_iter().flat_map(|simulator| [0, 1, 2].map(|seed| (simulator, seed)))
+    {
+        let first = ran(&scenario.clone().with_simulator(simulator), seed);
         let acted = first.plan.faults();
         assert!((2..5).contains(&acted.len()), "the last one never acts: {acted:?}");
         assert!(acted.iter().all(|fault| fault.when.is_none() && !fault.kind.names_there()));
         assert!(acted.is_sorted_by_key(|fault| fault.at_ms));
-        // It begins a millisecond after the event.
+        // It begins at the first tick after the event.
         let elected = first.trace.events.iter().find(|event| Moment::PrimaryElected.at(event).is_some()).unwrap().t_ns;
-        assert_eq!(acted[0].at_ms, elected / 1_000_000 + 1, "{acted:?}");
+        assert_eq!(acted[0].at_ms, (elected / 1_000_000 + 1).next_multiple_of(tick_ms), "{acted:?}");
         let begins = first.trace.events.iter().filter_map(|event| match event.what {
             What::FaultBegin { fault, resolved } => Some((fault, resolved)),
             _ => None,

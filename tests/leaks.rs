@@ -153,6 +153,7 @@ fn plan(seed: u64) -> Plan {
     let target = |name: &str| Target(name.to_owned());
     let kill = Fault { at_ms: 500, for_ms: Some(200), kind: Kill { target: target("n3") }.into(), when: None };
     let world = World {
+        simulator: schism::sim::Simulator::Turmoil,
         seed,
         tick_ms: 1,
         duration_ms: 1000,

@@ -24,6 +24,7 @@ fn world(duration_ms: u64) -> World {
     let site = SiteShape { name: "here".into(), nodes: 2, clients: false, witness: false };
     let topology = Topology::of([site]);
     World {
+        simulator: schism::sim::Simulator::Turmoil,
         seed: 1,
         tick_ms: 1,
         duration_ms,

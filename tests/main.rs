@@ -19,6 +19,7 @@ mod regressions;
 mod sale;
 mod scenario_errors;
 mod scenario_files;
+mod simulators;
 mod storage;
 mod streams;
 mod tidy;

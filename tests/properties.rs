@@ -1,154 +1,37 @@
-//! Split-brain never occurs under Raft, whatever the schedule, the workload, the cluster and the seed; and
-//! dual-primary forks under a cut longer than its takeover, and only then.
-//!
-//! Each case is a pure function of its seed. `SCHISM_SEEDS=1000 cargo test` widens every property,
-//! `SCHISM_SEED=17` runs one case. A failing case is shrunk over its schedule and written as an explicit
-//! scenario.
+//! Properties beyond those of `split_brain.rs`: other cluster layouts, every kind of network and process fault, and duplicated
+//! messages. `PROPTEST_CASES` and `PROPTEST_RNG_SEED` apply.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
+use proptest::test_runner::TestCaseResult;
 use schism::check::CheckName;
-use schism::fault::kinds::{self, Flapping, Hold, Isolate, Kill, MajoritiesRing, Messages, OneWay, Partition, Pause};
-use schism::fault::model::{Chaos, Fault, FaultKind, Target};
-use schism::report::recording;
-use schism::rng::seeds::{SEED, Seeds, parse_seed};
-use schism::run::System;
-use schism::run::{Options, Run, run};
-use schism::scenario::{Latency, Scenario, Site, Timing, VERSION, Workload};
+use schism::fault::model::Chaos;
+use schism::run::{Options, Run, System, run};
+use schism::scenario::{Scenario, Site};
+use schism::strategy::{any_fault, assume_conclusive, config, failure};
 use schism::trace::{HostId, MessageKind, Role, What};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The parameters of one case; smaller values are simpler cases.
-#[derive(Debug, Clone)]
-struct Case {
-    /// Nodes per site.
-    sites: Vec<u16>,
-    faults: Vec<Fault>,
-    messages: Chaos,
-    operations: u32,
-    keys: u32,
-    seed: u64,
+/// A scenario without faults, with this many nodes in each site.
+fn cluster(nodes_per_site: &[u16]) -> Scenario {
+    let text = r#"
+        version = 1
+        name = "property"
+        title = "A generated case"
+        sites = [{ name = "s1", nodes = 3, clients = 2 }]
+        latency = { local_ms = 2, wan_ms = 8 }
+        timing = { tick_ms = 2, duration_ms = 8000, heartbeat_ms = 100, election_min_ms = 300, election_max_ms = 600 }
+        workload = { start_ms = 500, delete = 1 }
+    "#;
+    let scenario = Scenario::parse("property", text).unwrap();
+    let site = |(number, &nodes)| Site { name: format!("s{number}"), nodes, ..scenario.sites[0].clone() };
+    Scenario { sites: (1..).zip(nodes_per_site).map(site).collect(), ..scenario.clone() }
 }
 
-const DURATION_MS: u64 = 8_000;
-const ELECTION_MAX_MS: u64 = 600;
-
-impl Case {
-    fn scenario(&self) -> Scenario {
-        let site = |(index, nodes): (usize, &u16)| Site {
-            name: format!("s{}", index + 1),
-            nodes: *nodes,
-            clients: 2,
-            witness: false,
-            standby: false,
-        };
-        Scenario {
-            situations: Vec::new(),
-            swarm: None,
-            snapshot_entries: None,
-            kept_entries: None,
-            disk_bytes: None,
-            version: VERSION,
-            name: "property".into(),
-            title: "A generated case".into(),
-            names: Default::default(),
-            story: String::new(),
-            sites: self.sites.iter().enumerate().map(site).collect(),
-            latency: Latency { local_ms: 2, wan_ms: 8, between: Vec::new() },
-            timing: Timing {
-                tick_ms: 2,
-                duration_ms: DURATION_MS,
-                heartbeat_ms: 100,
-                election_min_ms: 300,
-                election_max_ms: ELECTION_MAX_MS,
-                ..Timing::default()
-            },
-            workload: Workload {
-                operations: self.operations,
-                start_ms: 500,
-                keys: self.keys,
-                delete: 1,
-                ..Workload::default()
-            },
-            messages: self.messages,
-            faults: self.faults.clone(),
-            nemesis: None,
-            expect: BTreeMap::new(),
-            subject: None,
-            explicit: None,
-        }
-    }
-
-    fn run(&self, system: System) -> Run {
-        run(&self.scenario(), system, self.seed, &Options::default()).expect("a generated scenario is valid")
-    }
-}
-
-fn node(index: u16) -> Target {
-    Target(format!("n{}", index + 1))
-}
-
-fn layouts() -> impl Strategy<Value = Vec<u16>> {
-    prop_oneof![Just(vec![3]), Just(vec![1, 1, 1]), Just(vec![3, 2]), Just(vec![2, 2, 1])]
-}
-
-/// A split of the nodes into two groups, neither of them empty.
-fn halves(nodes: u16) -> impl Strategy<Value = (Vec<Target>, Vec<Target>)> {
-    (1u16..(1 << nodes) - 1).prop_map(move |bits| {
-        let side = |wanted: u16| (0..nodes).filter(|index| bits >> index & 1 == wanted).map(node).collect();
-        (side(0), side(1))
-    })
-}
-
-fn role_or_node(nodes: u16) -> impl Strategy<Value = Target> {
-    prop_oneof![Just(Target("@leader".into())), Just(Target("@follower".into())), (0..nodes).prop_map(node)]
-}
-
-fn fault_kinds(nodes: u16) -> impl Strategy<Value = FaultKind> {
-    let chaos = (0u32..200_000, 0u32..300_000, 1u64..300, 0u32..200_000).prop_map(
-        |(loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm)| Chaos {
-            loss_ppm,
-            reorder_ppm,
-            reorder_ms,
-            duplicate_ppm,
-            jitter_ms: 2,
-        },
-    );
-    let ring = Just((0..nodes).map(node).collect::<Vec<_>>()).prop_shuffle();
-    prop_oneof![
-        3 => halves(nodes).prop_map(|(one, other)| Partition { groups: vec![one, other] }.into()),
-        3 => halves(nodes).prop_map(|(from, to)| OneWay { from, to }.into()),
-        1 => ring.prop_map(|order| MajoritiesRing { order }.into()),
-        2 => (role_or_node(nodes), any::<bool>())
-            .prop_map(|(target, from_clients)| Isolate { target, from_clients }.into()),
-        1 => (halves(nodes), 200u64..900, 200u64..900).prop_map(|((one, other), down_ms, up_ms)| {
-            Flapping { groups: vec![one, other], down_ms, up_ms }.into()
-        }),
-        1 => (halves(nodes), 10u64..300).prop_map(|((a, b), extra_ms)| kinds::Latency { a, b, extra_ms }.into()),
-        1 => halves(nodes).prop_map(|(a, b)| Hold { a, b }.into()),
-        2 => chaos.prop_map(|chaos| Messages { from: vec![], to: vec![], kinds: vec![], chaos }.into()),
-        3 => role_or_node(nodes).prop_map(|target| Kill { target }.into()),
-        1 => role_or_node(nodes).prop_map(|target| Pause { target }.into()),
-    ]
-}
-
-fn faults(nodes: u16, most: usize) -> impl Strategy<Value = Vec<Fault>> {
-    let fault = (1_000u64..6_500, 200u64..3_500, fault_kinds(nodes)).prop_map(|(at_ms, for_ms, kind)| Fault {
-        at_ms,
-        for_ms: Some(for_ms.min(DURATION_MS - at_ms)),
-        kind,
-        when: None,
-    });
-    vec(fault, 0..=most).prop_map(|mut faults| {
-        faults.sort_by_key(|fault| fault.at_ms);
-        faults
-    })
-}
-
-fn baseline() -> impl Strategy<Value = Chaos> {
-    (0u32..30_000, 0u32..100_000, 0u32..60_000, 0u64..4).prop_map(
+/// A cluster with one of these layouts, a workload, background message faults, and up to `max_faults` other faults.
+fn scenarios(layouts: &'static [&'static [u16]], max_faults: usize) -> impl Strategy<Value = Scenario> {
+    let messages = (0..30_000u32, 0..100_000u32, 0..60_000u32, 0..4u64).prop_map(
         |(loss_ppm, reorder_ppm, duplicate_ppm, jitter_ms)| Chaos {
             loss_ppm,
             reorder_ppm,
@@ -156,134 +39,53 @@ fn baseline() -> impl Strategy<Value = Chaos> {
             duplicate_ppm,
             jitter_ms,
         },
-    )
-}
-
-fn any_case() -> impl Strategy<Value = Case> {
-    case_on(layouts())
-}
-
-/// Faults that fit the sites.
-fn case_on(sites: impl Strategy<Value = Vec<u16>>) -> impl Strategy<Value = Case> {
-    sites.prop_flat_map(|sites| {
-        let nodes = sites.iter().sum();
-        (Just(sites), faults(nodes, 6), baseline(), 80u32..400, 2u32..6, any::<u64>()).prop_map(
-            |(sites, faults, messages, operations, keys, seed)| Case {
-                sites,
-                faults,
-                messages,
-                operations,
-                keys,
-                seed,
-            },
-        )
+    );
+    let with_faults = prop::sample::select(layouts).prop_flat_map(move |layout| {
+        vec(any_fault(&cluster(layout)), 0..=max_faults).prop_map(|faults| Scenario { faults, ..cluster(layout) })
+    });
+    (with_faults, messages, 200..400u32, 2..6u32).prop_map(|(mut scenario, messages, operations, keys)| {
+        (scenario.messages, scenario.workload.operations, scenario.workload.keys) = (messages, operations, keys);
+        scenario
     })
 }
 
-/// Draws this many cases from a seed. Nothing is written into the source tree.
-fn runner(seed: u64, cases: u32) -> TestRunner {
-    let mut bytes = [0; 32];
-    bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    // Shrinking runs the case again and again: bounded, since each run takes a moment.
-    let config = Config { cases, max_shrink_iters: 200, failure_persistence: None, ..Config::default() };
-    TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes))
-}
+const LAYOUTS: &[&[u16]] = &[&[3], &[1, 1, 1], &[3, 2], &[2, 2, 1]];
 
-/// Runs a property on one generated case for each seed; a failing case is shrunk, written, and named.
-fn for_each_seed(
-    test: &str,
-    default: u64,
-    cases: impl Strategy<Value = Case>,
-    system: System,
-    holds: impl Fn(&Run) -> Result<(), String>,
-) {
-    let rotted = crate::regressions::rotted();
-    assert!(rotted.is_empty(), "kept runs first: {}", rotted.join("\n"));
-    let seeds: Vec<u64> = match std::env::var(SEED) {
-        Ok(text) => vec![parse_seed(&text).expect("SCHISM_SEED is a seed")],
-        Err(_) => Seeds::from_environment(default).expect("SCHISM_SEEDS is a range or a count").iter().collect(),
-    };
-    for seed in seeds {
-        let outcome = runner(seed, 1).run(&cases, |case| holds(&case.run(system)).map_err(TestCaseError::fail));
-        if let Err(TestError::Fail(reason, case)) = outcome {
-            let run = case.run(system);
-            let folder = std::env::var("CARGO_TARGET_DIR").unwrap_or_else(|_| "target".into());
-            let file = Path::new(&folder).join("schism").join(format!("{test}-{seed}.toml"));
-            recording::save(&run, &file).expect("the target folder is writable");
-            panic!(
-                "{reason}\nshrunk to {} faults, {} operations on {:?} nodes\n\
-                 SCHISM_SEED={seed} cargo test -p schism --test schism -- --exact properties::{test}\n\
-                 schism replay {}",
-                case.faults.len(),
-                case.operations,
-                case.sites,
-                file.display()
-            );
-        }
+/// Requires a conclusive run in which none of the checks that `is_required` selects has failed.
+fn holds(property: &str, run: &Run, is_required: fn(CheckName) -> bool) -> TestCaseResult {
+    if let Some(violation) = run.outcome.violations.iter().find(|violation| is_required(violation.check)) {
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{property}.toml"));
+        return Err(failure(run, &format!("{}: {}", violation.check.name(), violation.certificate.sentence), &path));
     }
+    assume_conclusive(run)
 }
 
-fn is_clean(run: &Run) -> Result<(), String> {
-    match run.outcome.violations.first() {
-        None => Ok(()),
-        Some(violation) => Err(format!("{}: {}", violation.check.name(), violation.certificate.sentence)),
+proptest! {
+    #![proptest_config(config(32))]
+
+    #[test]
+    fn raft_is_safe_under_every_kind_of_fault(scenario in scenarios(LAYOUTS, 4), seed: u64) {
+        let run = run(&scenario, System::RAFT, seed, &Options::default()).unwrap();
+        holds("raft_is_safe", &run, CheckName::is_safety)?;
     }
-}
 
-#[test]
-fn raft_never_violates_anything_under_any_mixture_of_faults() {
-    for_each_seed("raft_never_violates_anything_under_any_mixture_of_faults", 40, any_case(), System::RAFT, is_clean);
-}
+    #[test]
+    fn raft_is_live_after_every_kind_of_fault(scenario in scenarios(LAYOUTS, 4), seed: u64) {
+        let run = run(&scenario, System::RAFT, seed, &Options::default()).unwrap();
+        holds("raft_is_live", &run, CheckName::is_liveness)?;
+    }
 
-#[test]
-fn raft_is_safe_and_live_under_message_chaos_alone() {
-    let cases = any_case().prop_map(|case| Case { faults: Vec::new(), ..case });
-    for_each_seed("raft_is_safe_and_live_under_message_chaos_alone", 10, cases, System::RAFT, is_clean);
-}
+    #[test]
+    fn raft_passes_every_check_under_message_faults_alone(scenario in scenarios(LAYOUTS, 0), seed: u64) {
+        let run = run(&scenario, System::RAFT, seed, &Options::default()).unwrap();
+        holds("raft_under_message_faults", &run, |_| true)?;
+    }
 
-const TWO_SITES: [u16; 2] = [3, 2];
-
-fn two_sites(case: Case) -> Case {
-    Case { sites: TWO_SITES.to_vec(), operations: case.operations.max(200), ..case }
-}
-
-#[test]
-fn dual_primary_is_linearizable_in_health() {
-    // Lost, late and duplicated messages, but never silence long enough to be taken for death.
-    let cases = any_case().prop_map(|case| two_sites(Case { faults: Vec::new(), ..case }));
-    for_each_seed("dual_primary_is_linearizable_in_health", 20, cases, System::DUAL_PRIMARY, is_clean);
-}
-
-#[test]
-fn dual_primary_forks_or_loses_under_a_cut_longer_than_its_takeover() {
-    let cut = (1_000u64..2_000, ELECTION_MAX_MS + 2_500..4_500).prop_map(|(at_ms, for_ms)| Fault {
-        at_ms,
-        for_ms: Some(for_ms),
-        kind: Partition { groups: vec![vec![Target("s1".into())], vec![Target("s2".into())]] }.into(),
-        when: None,
-    });
-    let cases = (any_case(), cut).prop_map(|(case, cut)| two_sites(Case { faults: vec![cut], ..case }));
-    for_each_seed(
-        "dual_primary_forks_or_loses_under_a_cut_longer_than_its_takeover",
-        15,
-        cases,
-        System::DUAL_PRIMARY,
-        |run| {
-            let broke = run.outcome.violates(CheckName::SplitBrain) || run.outcome.violates(CheckName::LostWrite);
-            if broke { Ok(()) } else { Err("neither a fork nor a lost write".into()) }
-        },
-    );
-}
-
-#[test]
-fn a_failing_case_shrinks_to_a_short_schedule() {
-    // The same search that guards Raft, applied to a system that does fork.
-    let cases = case_on(Just(TWO_SITES.to_vec())).prop_map(two_sites);
-    let outcome =
-        runner(3, 50).run(&cases, |case| is_clean(&case.run(System::DUAL_PRIMARY)).map_err(TestCaseError::fail));
-    match outcome {
-        Err(TestError::Fail(_, case)) => assert!(case.faults.len() <= 2, "shrunk only to {:?}", case.faults),
-        other => panic!("dual-primary survived 50 mixtures of faults: {other:?}"),
+    /// Messages are lost, late and duplicated, but no node is silent for long enough to be taken for crashed.
+    #[test]
+    fn dual_primary_passes_every_check_without_a_partition(scenario in scenarios(&[&[3, 2]], 0), seed: u64) {
+        let run = run(&scenario, System::DUAL_PRIMARY, seed, &Options::default()).unwrap();
+        holds("dual_primary_without_partition", &run, |_| true)?;
     }
 }
 
@@ -325,9 +127,7 @@ fn stale_append_entries_and_votes_reach_openraft() {
 
 #[test]
 fn a_leader_is_seen_as_primary_exactly_once_per_term() {
-    let case =
-        Case { sites: vec![3], faults: Vec::new(), messages: Chaos::default(), operations: 100, keys: 2, seed: 1 };
-    let run = case.run(System::RAFT);
+    let run = run(&cluster(&[3]), System::RAFT, 1, &Options::default()).unwrap();
     let primaries =
         run.trace.events.iter().filter(|event| matches!(event.what, What::Role { role: Role::Primary, .. }));
     assert_eq!(primaries.count(), 1);

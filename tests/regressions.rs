@@ -3,23 +3,6 @@
 use schism::run::{Options, run};
 use schism::scenario::load;
 use std::path::Path;
-use std::sync::OnceLock;
-
-/// Replays every kept run, once for all tests; what does not end as recorded, a line each.
-///
-/// The long properties ask for this before they begin: a fault that was found before is named within a second,
-/// not after a thousand seeds.
-pub fn rotted() -> &'static [String] {
-    static ROTTED: OnceLock<Vec<String>> = OnceLock::new();
-    ROTTED.get_or_init(|| {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("sims/regressions");
-        let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-        files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
-        files.sort();
-        assert!(!files.is_empty(), "at least one run is kept");
-        files.iter().filter_map(|file| replay(&file.display().to_string()).err()).collect()
-    })
-}
 
 fn replay(name: &str) -> Result<(), String> {
     let scenario = load(name).map_err(|error| error.plain())?;
@@ -37,5 +20,11 @@ fn replay(name: &str) -> Result<(), String> {
 
 #[test]
 fn kept_runs_end_as_recorded() {
-    assert!(rotted().is_empty(), "{}", rotted().join("\n"));
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("sims/regressions");
+    let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
+    files.sort();
+    assert!(!files.is_empty(), "at least one run is kept");
+    let changed: Vec<String> = files.iter().filter_map(|file| replay(&file.display().to_string()).err()).collect();
+    assert!(changed.is_empty(), "{}", changed.join("\n"));
 }

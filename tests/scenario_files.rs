@@ -14,8 +14,9 @@ use schism::kv::transaction::Consistency;
 use schism::kv::{Key, Op};
 use schism::scenario::{
     AvailabilityBound, Between, Expectation, Explicit, Latency, Names, Nemesis, Recorded, Safety, Scenario, ScriptedOp,
-    Site, Situation, SubjectProgram, Swarm, Timing, Workload, catalogue, embedded, load, materialise,
+    Site, Situation, SubjectProgram, Swarm, Timing, Tolerance, Workload, catalogue, embedded, load, materialise,
 };
+use schism::sim::Simulator;
 use schism::trace::digest::Digest;
 use schism::trace::{HostId, MessageKind};
 use std::collections::BTreeSet;
@@ -302,6 +303,22 @@ prop_compose! {
     }
 }
 
+fn any_nemesis() -> impl Strategy<Value = Nemesis> {
+    (1u32..20, prop::sample::subsequence(FaultKind::NAMES[..13].to_vec(), 0..5)).prop_map(|(faults, kinds)| Nemesis {
+        faults,
+        start_ms: 999,
+        until_ms: 19_999,
+        min_ms: 1,
+        max_ms: 19_000,
+        // One that is left out, one that is not.
+        ranges: Ranges { drift_ppm: 600_000 - u64::from(faults % 2), ..Ranges::default() },
+        aimed_percent: 30,
+        joined_percent: u64::from(faults % 3),
+        failover_ms: u64::from(faults % 2),
+        kinds: kinds.into_iter().map(str::to_string).collect(),
+    })
+}
+
 prop_compose! {
     fn any_scenario()(
         name in "[a-z][a-z0-9-]{0,20}",
@@ -314,7 +331,7 @@ prop_compose! {
         workload in any_workload(),
         messages in any_chaos(),
         faults in prop::collection::vec(any_fault(), 0..6),
-        nemesis in prop::option::of((1u32..20, prop::sample::subsequence(FaultKind::NAMES[..13].to_vec(), 0..5))),
+        nemesis in prop::option::of(any_nemesis()),
         shares in (0.0..0.5f64, 0.5..=1.0f64),
         safety in prop::sample::select(vec![Safety::Holds, Safety::SplitBrain, Safety::Violated, Safety::MayBreak]),
         live in prop::option::of(any::<bool>()),
@@ -324,27 +341,17 @@ prop_compose! {
         let (local_ms, wan_ms, between) = latency;
         let between = between.map(|ms| Between { a: "b".into(), b: "a".into(), ms }).into_iter().collect();
         let (tick_ms, heartbeat_ms, election_min_ms, election_max_ms, takeover_after_ms) = timing;
-        let nemesis = nemesis.map(|(faults, kinds)| Nemesis {
-            faults,
-            start_ms: 1000,
-            until_ms: 20_000,
-            min_ms: 1,
-            max_ms: 19_000,
-            // One that is left out, one that is not.
-            ranges: Ranges { drift_ppm: 600_000 - u64::from(faults % 2), ..Ranges::default() },
-            aimed_percent: 30,
-            joined_percent: u64::from(faults % 3),
-            kinds: kinds.into_iter().map(str::to_string).collect(),
-        });
         let consistency = if witness { Consistency::Serializable } else { Consistency::default() };
         let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
         let availability = vec![bound("a", Some(shares.0), Some(shares.1)), bound("b", None, Some(1.0))];
         let strands_majority = live == Some(true);
-        let expectation = Expectation { safety, live, strands_majority, because: "So.".into(), availability };
+        let tolerate = live.map(|_| Tolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() });
+        let expectation = Expectation { safety, live, strands_majority, because: "So.".into(), availability, tolerate };
         Scenario {
             subject: Some(SubjectProgram { nodes: "python3 'my raft.py'".into(), service: "echo".into() }),
             situations: vec![Situation::SnapshotInstalled],
             swarm: None,
+            sim: live.map(|live| if live { Simulator::Turmoil } else { Simulator::Fast }),
             snapshot_entries: None,
             kept_entries: None,
             disk_bytes: None,

@@ -195,13 +195,11 @@ impl Campaign<'_> {
 
 fn tiles(summary: &Summary, html: &mut String) {
     let harness = summary.faults_of_the_harness();
-    let tiles = [
-        (summary.seeds, "seeds", ""),
-        (summary.violations, "violations", "bad"),
-        (summary.inconclusive, "inconclusive", "warn"),
-        (harness, "faults of the harness", "bad"),
-        (summary.not_run, "did not run", "warn"),
-    ];
+    let verdicts = summary.verdicts().map(|(label, seeds, tolerated)| {
+        (seeds, label, if seeds <= tolerated || label == "inconclusive" { "warn" } else { "bad" })
+    });
+    let others = [(harness, "faults of the harness", "bad"), (summary.not_run, "did not run", "warn")];
+    let tiles = [(summary.seeds, "seeds", "")].into_iter().chain(verdicts).chain(others);
     html.push_str("<ul class=\"tiles\">\n");
     for (number, what, class) in tiles {
         let class = if number == 0 { "" } else { class };

@@ -156,4 +156,14 @@ impl CheckName {
     pub fn name(self) -> &'static str {
         self.into()
     }
+
+    /// Whether it checks a safety property: no later event can undo a violation.
+    pub fn is_safety(self) -> bool {
+        !self.is_liveness() && self != CheckName::ConnectedMajority
+    }
+
+    /// Whether it checks that the system recovers once all faults have ended.
+    pub fn is_liveness(self) -> bool {
+        matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp)
+    }
 }

@@ -65,9 +65,13 @@ pub struct Overlap {
 
 /// All overlaps of tenures in a sorted trace, in order of time. Where their nodes change, another one begins.
 pub fn overlaps(trace: &Trace) -> Vec<Overlap> {
+    overlaps_of(tenures(trace))
+}
+
+fn overlaps_of(tenures: impl IntoIterator<Item = Tenure>) -> Vec<Overlap> {
     // (time, scope, node, +1 or -1): counted per node, since a new term opens before or after the old one closes.
     let mut edges: Vec<(u64, Scope, HostId, i32)> = Vec::new();
-    for Tenure { node, scope, from_ns, until_ns, .. } in tenures(trace) {
+    for Tenure { node, scope, from_ns, until_ns, .. } in tenures {
         edges.push((from_ns, scope, node, 1));
         edges.push((until_ns, scope, node, -1));
     }
@@ -114,13 +118,38 @@ pub fn acknowledged_during(overlaps: &[Overlap], history: &History, trace: &Trac
         acks = history.operations.iter().filter_map(answered).collect();
     }
     for (node, t_ns) in acks {
-        let at = overlaps.partition_point(|overlap| overlap.until_ns <= t_ns);
-        let during = overlaps.get(at).filter(|overlap| overlap.from_ns <= t_ns);
-        if during.is_some_and(|overlap| overlap.nodes.contains(node)) {
+        if overlap_at(overlaps, node, t_ns).is_some() {
             *acknowledged.entry(node).or_insert(0) += 1;
         }
     }
     acknowledged
+}
+
+/// The time during which two nodes were both acknowledging writes as primaries of the same keys, in nanoseconds.
+///
+/// Within an [`Overlap`], a node counts from the response to its first acknowledged write until the invocation of its last one.
+/// So a deposed Raft leader never counts: it may still respond to an old write, but it cannot commit one that was invoked
+/// after its successor acknowledged anything.
+pub fn two_writers_ns(overlaps: &[Overlap], history: &History) -> u64 {
+    // By overlap, node and term: the first response and the last invocation.
+    let mut spans: BTreeMap<(usize, HostId, u64), (u64, u64)> = BTreeMap::new();
+    for write in history.operations.iter().filter(|operation| operation.is_acknowledged_write()) {
+        let Some(by) = write.acknowledger() else { continue };
+        if let Some(overlap) = overlap_at(overlaps, by.node, write.end_ns) {
+            let (from_ns, until_ns) = spans.entry((overlap, by.node, by.term)).or_insert((u64::MAX, 0));
+            (*from_ns, *until_ns) = (write.end_ns.min(*from_ns), write.start_ns.max(*until_ns));
+        }
+    }
+    let spans = spans.into_iter().filter(|(_, (from_ns, until_ns))| from_ns < until_ns);
+    let writing =
+        spans.map(|((_, node, term), (from_ns, until_ns))| Tenure { node, scope: Scope::All, term, from_ns, until_ns });
+    total_ns(&overlaps_of(writing))
+}
+
+/// The index of the overlap in which `node` takes part at this instant.
+fn overlap_at(overlaps: &[Overlap], node: HostId, t_ns: u64) -> Option<usize> {
+    let index = overlaps.partition_point(|overlap| overlap.until_ns <= t_ns);
+    overlaps.get(index).filter(|overlap| overlap.from_ns <= t_ns && overlap.nodes.contains(node)).map(|_| index)
 }
 
 /// How often a scope got another primary than the one before; its first primary is no change.
@@ -239,6 +268,37 @@ mod tests {
         assert_eq!(overlaps(&trace), [Overlap { from_ns: 20, until_ns: 30, nodes }]);
         let acknowledged = acknowledged_during(&overlaps(&trace), &History::default(), &trace);
         assert_eq!(acknowledged, BTreeMap::from([(HostId(1), 1), (HostId(2), 2)]));
+    }
+
+    #[test]
+    fn two_writers_count_only_while_both_accept_new_writes() {
+        use crate::history::{Acknowledger, Status};
+        use crate::kv::{Key, Op, Response, Tag};
+        let put = |node: u16, start_ns: u64, end_ns: u64| Operation {
+            id: 0,
+            client: 0,
+            tag: Tag { session: 1, sequence: 1 },
+            op: Op::Put { key: Key(1), value: start_ns },
+            planned_ns: start_ns,
+            start_ns,
+            end_ns,
+            status: Status::Ok {
+                outcome: Response::Done,
+                by: Some(Acknowledger { node: HostId(node), term: u64::from(node) }),
+            },
+            attempts: 1,
+        };
+        let measure = |shard: u16, operations: &[Operation]| {
+            let roles =
+                [(10, 1, role(Role::Primary, 0, 1)), (20, 2, role(Role::Primary, shard, 2)), (99, 1, What::Crash)];
+            two_writers_ns(&overlaps(&trace(&roles)), &History { operations: operations.to_vec() })
+        };
+        let both = [put(1, 21, 22), put(2, 29, 30), put(1, 70, 71), put(2, 80, 81)];
+        assert_eq!(measure(0, &both), 40);
+        assert_eq!(measure(1, &both), 0, "they are primaries of different shards");
+        let late_response = [put(1, 21, 22), put(2, 29, 30), put(1, 25, 71), put(2, 80, 81)];
+        assert_eq!(measure(0, &late_response), 0, "n1 only responds late to an old write");
+        assert_eq!(measure(0, &[put(2, 29, 30), put(2, 80, 81)]), 0, "n1 only believes that it leads");
     }
 
     #[test]

@@ -5,11 +5,11 @@ use super::recordings::{self, quoted};
 use super::terminal::Terminal;
 use super::unwritten::Unwritten;
 use super::warn::warn;
-use super::{OneSeed, ScenarioArgs, parse_system, program_of, ready};
+use super::{OneSeed, ScenarioArgs, SimArg, parse_system, program_of, ready};
 use crate::report::page::page;
 use crate::report::{comparison, json};
 use crate::run::System;
-use crate::run::{Comparison, compare};
+use crate::run::{Comparison, Simulator, compare};
 use crate::scenario::Scenario;
 use clap::Args;
 use std::path::Path;
@@ -24,6 +24,8 @@ pub struct Compare {
     systems: Vec<System>,
     #[command(flatten)]
     seed: OneSeed,
+    #[command(flatten)]
+    sim: SimArg,
     /// Show every figure, every certificate and every fault.
     #[arg(long, short)]
     verbose: bool,
@@ -45,6 +47,7 @@ impl Compare {
             self.systems.iter().map(|system| ready(*system)).collect::<Result<_, _>>()?
         };
         let seed = self.seed.or_that_of(&scenario);
+        let scenario = self.sim.apply(scenario, &systems)?;
         let compared = compare(&scenario, &systems, seed, &self.subject.options())?;
         let mut unwritten = Unwritten::default();
         if let Some(folder) = &self.out {
@@ -58,7 +61,7 @@ impl Compare {
             terminal.print(&comparison::comparison(&compared, self.verbose, terminal.style))?;
         }
         if let Some(path) = &self.html {
-            let command = format!("{} {}", recordings::program_name(), self.again(seed));
+            let command = format!("{} {}", recordings::program_name(), self.again(seed, scenario.simulator()));
             let page = page(&compared.runs, Some(&compared), &command);
             unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
         }
@@ -66,8 +69,9 @@ impl Compare {
     }
 
     /// The arguments that make this comparison again.
-    fn again(&self, seed: u64) -> String {
-        let mut again = format!("compare {} --seed {seed}", recordings::portable(&self.subject.scenario));
+    fn again(&self, seed: u64, simulator: Simulator) -> String {
+        let scenario = recordings::portable(&self.subject.scenario);
+        let mut again = format!("compare {scenario} --seed {seed} --sim {simulator}");
         if !self.systems.is_empty() {
             let names: Vec<String> = self.systems.iter().map(|system| quoted(system.name())).collect();
             again.push_str(&format!(" --systems {}", names.join(",")));

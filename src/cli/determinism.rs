@@ -142,6 +142,7 @@ impl Again<'_> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["run", &argument, "--system", self.system.name(), "--format", "json", "--no-record"]);
         command.args(["--seed", &self.seed.to_string(), "--check-steps", &self.options.budget.steps.to_string()]);
+        command.args(["--sim", &self.scenario.simulator().to_string()]);
         command.arg("--trace-out").arg(&trace_path);
         varied.iter().for_each(|varied| (varied.apply)(&mut command, &folder.0));
         command.stdin(Stdio::null()).stderr(Stdio::null());

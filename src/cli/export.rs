@@ -4,7 +4,7 @@
 use super::exit::{Exit, Failure};
 use super::histories::{Reading, refused};
 use super::terminal::Terminal;
-use super::{OneSeed, Which, load, parse_system};
+use super::{OneSeed, SimArg, Which, load, parse_system};
 use crate::history::Columns;
 use crate::history::formats::{self, Content, FormatError};
 use crate::report::file::write_whole;
@@ -28,6 +28,8 @@ pub struct Export {
     system: Option<System>,
     #[command(flatten)]
     seed: OneSeed,
+    #[command(flatten)]
+    sim: SimArg,
     #[command(flatten)]
     reading: Reading,
     /// Write to this file [default: standard output].
@@ -70,6 +72,7 @@ impl Export {
         let made = scenario.map(|scenario| {
             let which = Which { system: self.system };
             let (system, seed) = (which.or_that_of(&scenario)?, self.seed.or_that_of(&scenario));
+            let scenario = self.sim.apply(scenario, &[system])?;
             // The script's reads and writes only stand for what the clients of another service ask.
             if self.to.is_history() && subject(&scenario, system, seed).object.is_some() {
                 return Err(Failure::Usage(format!(

@@ -108,7 +108,9 @@ fn story(scenario: &Scenario, terminal: &mut Terminal) -> Result<(), Failure> {
         };
         let unserved = if expected.strands_majority { " and leaves a connected majority unserved" } else { "" };
         let because = expected.because.trim();
-        text.push_str(&format!("\n{}\n", wrap(&format!("{system} {safety}{unserved}. {because}"), WIDTH, 2)));
+        let known =
+            expected.tolerate.as_ref().map_or(String::new(), |known| format!(" Known limitation: {}", known.because));
+        text.push_str(&format!("\n{}\n", wrap(&format!("{system} {safety}{unserved}. {because}{known}"), WIDTH, 2)));
     }
     terminal.print(&style.plain_text(&text))
 }

@@ -3,7 +3,7 @@
 use super::exit::{Exit, Failure};
 use super::findings::{Expect, recall, tell};
 use super::named::load;
-use super::recordings::{program_name, quoted};
+use super::recordings::{quoted, run_command};
 use super::reports::Reports;
 use super::signatures::Swept;
 use super::sweep::Sweep;
@@ -128,7 +128,7 @@ impl MergeLogs {
     /// Prints the seeds that are not as expected, then the summary.
     fn report(&self, Merge { log, .. }: &Merge, missing: u64, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let Some(header) = log.headers.first() else { return Err(Failure::input("no log")) };
-        let mut summary = Summary::new(&header.scenario, &header.system, 0);
+        let mut summary = Summary::of_sweep(header, 0);
         let mut found = recall(log, self.expect, &mut summary, &|seed| replay(header, seed));
         let mut troubles = found.troubles.iter().peekable();
         for (seed, entry) in &log.entries {
@@ -141,6 +141,7 @@ impl MergeLogs {
         }
         troubles.try_for_each(|trouble| tell(trouble, terminal))?;
         summary.finish(Duration::ZERO, summary.seeds + missing);
+        found.set_aside_tolerated(&summary);
         found.paces = paces(&self.files);
         let mut unwritten = Unwritten::default();
         self.whole.group(|| swept(header, self.jobs), &mut found, &|| false, &mut unwritten, terminal)?;
@@ -175,7 +176,7 @@ fn paces(files: &[PathBuf]) -> Vec<Pace> {
 
 /// What a log says was swept, if it is still there to be run again.
 fn swept(header: &Header, jobs: Jobs) -> Result<Swept, Failure> {
-    let scenario = load(&header.argument)?;
+    let scenario = load(&header.argument)?.with_simulator(header.sim);
     if digest::of(&scenario.to_toml()) != header.scenario_digest {
         return Err(Failure::input(format!(
             "{}: it is not the scenario that was swept; --signatures runs its seeds again",
@@ -188,6 +189,5 @@ fn swept(header: &Header, jobs: Jobs) -> Result<Swept, Failure> {
 }
 
 fn replay(header: &Header, seed: u64) -> String {
-    let (scenario, system) = (quoted(&header.argument), quoted(&header.system));
-    format!("{} run {scenario} --system {system} --seed {seed}", program_name())
+    run_command(&quoted(&header.argument), &header.system, seed, header.sim)
 }

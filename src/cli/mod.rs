@@ -73,7 +73,7 @@ mod whole;
 mod worker;
 
 use crate::report::style::hang;
-use crate::run::{Options, System};
+use crate::run::{Options, Simulator, System};
 use crate::scenario::suggest::allowed;
 use crate::scenario::{Scenario, SubjectProgram};
 use clap::error::ErrorKind;
@@ -195,6 +195,32 @@ pub fn options(check_steps: Option<u64>) -> Options {
     let mut options = Options::default();
     options.budget.steps = check_steps.unwrap_or(options.budget.steps);
     options
+}
+
+/// The `--sim` option.
+#[derive(Args, Clone, Copy, Default)]
+pub struct SimArg {
+    /// The simulator [default: the one that the file names or was recorded on, or else turmoil].
+    #[arg(long, value_enum)]
+    pub sim: Option<Simulator>,
+}
+
+impl SimArg {
+    /// Sets the simulator of `scenario` for these systems.
+    ///
+    /// # Errors
+    /// If turmoil is requested for a program.
+    pub fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, Failure> {
+        let simulator = match (self.sim, systems.iter().find(|system| system.program().is_some())) {
+            (Some(Simulator::Turmoil), Some(program)) => {
+                return Err(Failure::Usage(format!("`{program}` is a program and cannot run on turmoil: omit --sim")));
+            }
+            (Some(simulator), _) => simulator,
+            (None, Some(_)) => Simulator::Fast,
+            (None, None) => scenario.simulator(),
+        };
+        Ok(scenario.with_simulator(simulator))
+    }
 }
 
 /// Which system to run.

@@ -4,7 +4,7 @@ use super::exit::Failure;
 use super::terminal::Terminal;
 use crate::report::recording::{self, RecordedTrace};
 use crate::rng;
-use crate::run::Run;
+use crate::run::{Run, Simulator};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -83,6 +83,11 @@ pub fn program_name() -> &'static str {
     static NAME: OnceLock<Option<String>> = OnceLock::new();
     let name = NAME.get_or_init(|| Some(Path::new(&std::env::args_os().next()?).file_stem()?.to_str()?.to_owned()));
     name.as_deref().unwrap_or("schism")
+}
+
+/// The command that runs one seed, as it can be pasted into a shell. `scenario` must be quoted already.
+pub fn run_command(scenario: &str, system: &str, seed: u64, simulator: Simulator) -> String {
+    format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", program_name(), quoted(system))
 }
 
 /// The command that replays a recording, as it can be pasted into a shell.

@@ -8,7 +8,7 @@ use super::recordings::{refuse_in_ci, replay_command, trace_beside};
 use super::replays;
 use super::show::Show;
 use super::terminal::Terminal;
-use super::{Which, options, recorded_system};
+use super::{SimArg, Which, options, recorded_system};
 use crate::report::json;
 use crate::rng::seeds::parse_seed;
 use crate::run::{Options, Verdict, run};
@@ -43,6 +43,9 @@ pub struct Other {
     /// Replay them with another seed than the recorded one.
     #[arg(long, value_parser = parse_seed)]
     pub seed: Option<u64>,
+    /// Replay them on another simulator than the recorded one.
+    #[command(flatten)]
+    pub sim: SimArg,
 }
 
 impl Replay {
@@ -53,7 +56,8 @@ impl Replay {
         }
         let options = options(self.check_steps);
         let is_one = self.files.len() == 1 && !self.files[0].is_dir();
-        let is_plain = self.show == Show::default() && self.other.which.system.is_none() && self.other.seed.is_none();
+        let Other { which, seed, sim } = self.other;
+        let is_plain = self.show == Show::default() && which.system.is_none() && seed.is_none() && sim.sim.is_none();
         match (is_one, is_plain) {
             (true, _) if !self.refresh => {
                 replay(&self.files[0].display().to_string(), &self.other, &options, &self.show, terminal)
@@ -74,18 +78,19 @@ pub fn replay(
     show: &Show,
     terminal: &mut Terminal,
 ) -> Result<Exit, Failure> {
-    let scenario = load(file)?;
-    let explicit = recorded(&scenario, file)?;
+    let recording = load(file)?;
+    let explicit = recorded(&recording, file)?;
     let was = recorded_system(&explicit.system)?;
     let (system, seed) = (other.which.system.unwrap_or(was), other.seed.unwrap_or(explicit.seed));
-    let is_other = (system, seed) != (was, explicit.seed);
+    let scenario = other.sim.apply(recording.clone(), &[system])?;
+    let is_other = (system, seed, scenario.simulator()) != (was, explicit.seed, recording.simulator());
     // Another run says nothing about the build.
     let trace = if is_other { None } else { trace_beside(Path::new(file))? };
     let now = run(&scenario, system, seed, options)?;
     let again = Again { argument: file, scenario: &scenario, system, seed, options };
     let mut command = replay_command(Path::new(file));
     if is_other {
-        command += &format!(" --system {system} --seed {seed}");
+        command += &format!(" --system {system} --seed {seed} --sim {}", scenario.simulator());
     }
     let shown = show.show(&now, &again, (&command, !is_other), terminal)?;
     let compared = Compared::of(&explicit.verdict, &now, trace);
@@ -96,7 +101,8 @@ pub fn replay(
         let line = Line { file, result, why, first_diverging_event, same_build, refreshed: false };
         terminal.line(&json::line("replay", line))?;
     } else {
-        let with = if is_other { format!(" with {was}, seed {}", explicit.seed) } else { String::new() };
+        let recorded_with = format!(" with {was}, seed {}, on {}", explicit.seed, recording.simulator());
+        let with = if is_other { recorded_with.as_str() } else { "" };
         terminal.line(&result.words(&format!("{}{with}", said(&explicit.verdict))))?;
         if result != Went::Identical && !is_other {
             let unknown = "no trace is beside the file, so the first event that differs is not known";

@@ -2,6 +2,7 @@
 
 use super::exit::Failure;
 use super::findings::{Class, Found, Trouble};
+use super::sweep_summary::verdicts;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
 use crate::campaign::named;
@@ -74,6 +75,11 @@ fn junit(summary: &Summary, found: &Found) -> String {
     for seed in &found.fine {
         case(*seed, TestCaseStatus::success());
     }
+    for trouble in &found.tolerated {
+        let mut status = TestCaseStatus::skipped();
+        status.set_message(visible(&trouble.why)).set_description(trouble.replay.as_str());
+        case(trouble.seed, status);
+    }
     for trouble in &found.troubles {
         let kind = if trouble.class == Class::Harness { NonSuccessKind::Error } else { NonSuccessKind::Failure };
         let mut status = TestCaseStatus::non_success(kind);
@@ -140,6 +146,8 @@ fn markdown(summary: &Summary, found: &Found) -> String {
         format!("**{} not as expected**", count(troubles, "seed"))
     };
     let _ = writeln!(text, "{seeds}, {verdict}\n");
+    text.extend(verdicts(summary).iter().map(|(line, _)| format!("* {line}\n")));
+    text.push('\n');
     if summary.not_run > 0 {
         let _ = writeln!(text, "{} did not run.\n", count(summary.not_run, "seed"));
     }
@@ -211,7 +219,11 @@ mod tests {
         assert!(text.contains("| lost_write | 3, 7 | `schism run every-fault --system raft --seed 3` |\n"), "{text}");
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
         let clean = markdown(&summary, &Found::default());
-        assert_eq!(clean, "## every-fault under raft: 5 seeds, all as expected\n\n");
+        assert_eq!(
+            clean,
+            "## every-fault under raft: 5 seeds, all as expected\n\n* safety violations: 0\n* liveness violations: 0\n\
+             * unavailable despite a connected majority: 0\n* inconclusive: 0\n\n"
+        );
     }
 
     #[test]

@@ -2,11 +2,11 @@
 
 use super::determinism::Again;
 use super::exit::{Exit, Failure};
-use super::recordings::{portable, program_name, quoted};
+use super::recordings::{portable, run_command};
 use super::replay::{Other, replay};
 use super::show::Show;
 use super::terminal::Terminal;
-use super::{OneSeed, ScenarioArgs, Which};
+use super::{OneSeed, ScenarioArgs, SimArg, Which};
 use crate::run::run;
 use clap::Args;
 
@@ -20,6 +20,8 @@ pub struct RunOne {
     #[command(flatten)]
     seed: OneSeed,
     #[command(flatten)]
+    sim: SimArg,
+    #[command(flatten)]
     show: Show,
 }
 
@@ -29,14 +31,14 @@ impl RunOne {
         let (ScenarioArgs { scenario: argument, .. }, options) = (&self.subject, self.subject.options());
         let scenario = self.subject.load()?;
         if scenario.explicit.is_some() {
-            let other = Other { which: self.which, seed: self.seed.named() };
+            let other = Other { which: self.which, seed: self.seed.named(), sim: self.sim };
             return replay(argument, &other, &options, &self.show, terminal);
         }
         let (system, seed) = (self.which.or_that_of(&scenario)?, self.seed.seed);
+        let scenario = self.sim.apply(scenario, &[system])?;
         let done = run(&scenario, system, seed, &options)?;
         let again = Again { argument, scenario: &scenario, system, seed, options: &options };
-        let command =
-            format!("{} run {} --system {} --seed {seed}", program_name(), portable(argument), quoted(system.name()));
+        let command = run_command(&portable(argument), system.name(), seed, scenario.simulator());
         let shown = self.show.show(&done, &again, (&command, false), terminal)?;
         Ok(shown.exit(done.outcome.verdict.into()))
     }

@@ -5,7 +5,7 @@ use super::recordings::{self, FOLDER};
 use super::shrunk::{form, line, text};
 use super::terminal::Terminal;
 use super::unwritten::Unwritten;
-use super::{Jobs, OneSeed, ScenarioArgs, Which};
+use super::{Jobs, OneSeed, ScenarioArgs, SimArg, Which};
 use crate::report::style::{WIDTH, wrap};
 use crate::report::{json, recording};
 use crate::run::System;
@@ -29,6 +29,8 @@ pub struct Shrink {
     pub which: Which,
     #[command(flatten)]
     pub seed: OneSeed,
+    #[command(flatten)]
+    pub sim: SimArg,
     /// The failure to keep [default: the strongest that the run shows].
     #[arg(long, value_name = "NAME")]
     pub check: Option<String>,
@@ -61,6 +63,7 @@ impl Shrink {
         let scenario = self.subject.load()?;
         let options = self.subject.options();
         let (system, seed) = self.choose(&scenario)?;
+        let scenario = self.sim.apply(scenario, &[system])?;
         if !system.repeats() {
             let why =
                 "a run in real time cannot be made smaller: what is left out cannot be told from what went otherwise";

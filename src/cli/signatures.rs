@@ -2,7 +2,7 @@
 
 use super::exit::Failure;
 use super::findings::{Found, Trouble};
-use super::recordings::{self, FOLDER, program_name, quoted};
+use super::recordings::{self, FOLDER, quoted, run_command};
 use super::shrunk::form;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
@@ -130,8 +130,7 @@ impl Swept {
     }
 
     fn replay(&self, seed: u64) -> String {
-        let (scenario, system) = (quoted(&self.argument), quoted(self.system.name()));
-        format!("{} run {scenario} --system {system} --seed {seed}", program_name())
+        run_command(&quoted(&self.argument), self.system.name(), seed, self.scenario.simulator())
     }
 }
 

@@ -6,7 +6,7 @@ use super::findings::{Expect, Found, Trouble, recall, tell};
 use super::interrupt::Interrupt;
 use super::isolation::{Done, FILES, Isolation, NoRun, Place, Sample};
 use super::pace;
-use super::recordings::{self, FOLDER, build, program_name, quoted};
+use super::recordings::{self, FOLDER, build, program_name, quoted, run_command};
 use super::reports::Reports;
 use super::signatures::Swept;
 use super::sweep_log::SweepLog;
@@ -14,7 +14,7 @@ use super::sweep_summary::print;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
 use super::whole::Whole;
-use super::{Jobs, ScenarioArgs, Which};
+use super::{Jobs, ScenarioArgs, SimArg, Which};
 use crate::campaign::Pace;
 use crate::report::file::write_whole;
 use crate::report::recording;
@@ -44,6 +44,8 @@ pub struct Sweep {
     pub subject: ScenarioArgs,
     #[command(flatten)]
     pub which: Which,
+    #[command(flatten)]
+    pub sim: SimArg,
     #[command(flatten)]
     pub extent: Extent,
     #[command(flatten)]
@@ -99,6 +101,7 @@ impl Sweep {
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let scenario = self.subject.load()?;
         let system = self.which.or_that_of(&scenario)?;
+        let scenario = self.sim.apply(scenario, &[system])?;
         Ok(self.of(&scenario, system, terminal)?.0)
     }
 
@@ -117,7 +120,8 @@ impl Sweep {
         // A process is killed on time by the thread that waits for it, four times for a seed of the sample.
         let pool = Pool { jobs, watchdog: if self.in_process { watchdog } else { watchdog * 5 } };
         let interrupt = Interrupt::listen()?;
-        let (log, before) = self.open_log(scenario, system, seeds)?.unzip();
+        let header = self.header(scenario, system, seeds);
+        let (log, before) = self.open_log(&header)?.unzip();
         let before = before.unwrap_or_default();
         let mut booking = Booking {
             sweep: self,
@@ -126,7 +130,7 @@ impl Sweep {
             log,
             bar: terminal.progress(self.extent.progress(seeds), &title(scenario, system, 0)),
             terminal,
-            summary: Summary::new(&scenario.name, system.name(), jobs),
+            summary: Summary::of_sweep(&header, jobs),
             unwritten: Unwritten::default(),
             found: Found::default(),
             failures: 0,
@@ -159,14 +163,13 @@ impl Sweep {
     }
 
     /// The log, and what an earlier sweep has written to it.
-    fn open_log(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Result<Option<(SweepLog, Log)>, Failure> {
+    fn open_log(&self, header: &Header) -> Result<Option<(SweepLog, Log)>, Failure> {
         let Some(path) = &self.out else { return Ok(None) };
-        let header = self.header(scenario, system, seeds);
         let is_new = !self.resume || !path.exists();
         let opened = if self.resume {
-            SweepLog::resume(path, &header)?
+            SweepLog::resume(path, header)?
         } else {
-            (SweepLog::create(path, &header)?, Log::default())
+            (SweepLog::create(path, header)?, Log::default())
         };
         if is_new {
             pace::forget(path);
@@ -203,6 +206,8 @@ impl Sweep {
             scenario_digest: digest::of(&scenario.to_toml()),
             argument: self.subject.scenario.clone(),
             system: system.name().into(),
+            sim: scenario.simulator(),
+            tolerate: scenario.expect.get(system.promises_as()).and_then(|expected| expected.tolerate.clone()),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.subject.options().budget.steps,
@@ -222,9 +227,8 @@ impl Sweep {
         }
     }
 
-    fn command(&self, system: System, seed: u64) -> String {
-        let (scenario, system) = (quoted(&self.subject.scenario), quoted(system.name()));
-        format!("{} run {scenario} --system {system} --seed {seed}", program_name())
+    fn command(&self, scenario: &Scenario, system: System, seed: u64) -> String {
+        run_command(&quoted(&self.subject.scenario), system.name(), seed, scenario.simulator())
     }
 }
 
@@ -238,7 +242,7 @@ impl Booking<'_> {
     /// Adds what was done before the sweep was resumed. Its failures have been told.
     fn recall(&mut self, before: &Log, scenario: &Scenario) {
         let (sweep, system) = (self.sweep, self.system);
-        self.found = recall(before, sweep.expect, &mut self.summary, &|seed| sweep.command(system, seed));
+        self.found = recall(before, sweep.expect, &mut self.summary, &|seed| sweep.command(scenario, system, seed));
         self.failures = self.found.troubles.iter().filter(|trouble| trouble.is_failure()).count() as u64;
         self.summary.resume();
         self.bar.set_position(before.entries.len() as u64);
@@ -261,6 +265,7 @@ impl Booking<'_> {
         // Time or failures may have been up just as the last seed ended: that stopped nothing.
         let is_whole = !sweep.extent.is_open() && summary.not_run == 0;
         summary.stopped = why.filter(|_| !is_whole);
+        found.set_aside_tolerated(&summary);
         let pace = Pace {
             shard: sweep.extent.part().map(|part| part.shard),
             seeds: summary.seeds - summary.resumed,
@@ -302,7 +307,7 @@ impl Booking<'_> {
         if let Some(log) = &mut self.log {
             log.add(seed, Err(&none));
         }
-        let replay = self.sweep.command(self.system, seed);
+        let replay = self.sweep.command(scenario, self.system, seed);
         self.tell(Trouble::of_the_harness(seed, none.why, replay), scenario)
     }
 
@@ -316,11 +321,11 @@ impl Booking<'_> {
         if let Some(compared) = &done.compared {
             self.summary.add_compared(seed, compared.is_ok());
             if let Err(why) = compared {
-                let replay = format!("{} --check-determinism", self.sweep.command(self.system, seed));
+                let replay = format!("{} --check-determinism", self.sweep.command(scenario, self.system, seed));
                 self.tell(Trouble::of_the_harness(seed, why.clone(), replay), scenario)?;
             }
         }
-        let (class, why) = match self.sweep.expect.complaint(&done.outcome) {
+        let (class, why) = match self.sweep.expect.complaint(&done.outcome, &self.summary) {
             Some(complaint) => complaint,
             None => {
                 self.found.fine.push(seed);
@@ -333,7 +338,7 @@ impl Booking<'_> {
             }
             _ => None,
         };
-        let replay = replay.unwrap_or_else(|| self.sweep.command(self.system, seed));
+        let replay = replay.unwrap_or_else(|| self.sweep.command(scenario, self.system, seed));
         let symptoms = self.sweep.expect.symptoms(&done.outcome);
         self.tell(Trouble { seed, why, replay, class, symptoms }, scenario)
     }

@@ -2,9 +2,10 @@
 
 use super::exit::Failure;
 use super::terminal::Terminal;
+use crate::history::visible::visible;
 use crate::report::json;
 use crate::report::outcome::{faults, messages};
-use crate::report::style::{Style, Tone, count, hang};
+use crate::report::style::{Style, Tone, count, hang, on};
 use crate::sweep::Summary;
 use crate::sweep::rates::Power;
 use serde::Serialize;
@@ -35,29 +36,44 @@ pub fn power(summary: &Summary) -> Option<Power> {
     if is_clean { Power::of(&summary.scenario, summary.seeds - summary.inconclusive) } else { None }
 }
 
-/// What was found, in one line.
-fn verdicts(summary: &Summary, style: Style) -> String {
-    let mut verdicts = vec![count(summary.violations, "violation"), format!("{} inconclusive", summary.inconclusive)];
-    if summary.liveness_failures > 0 {
-        verdicts.push(format!("{} not live", summary.liveness_failures));
+/// A line for each kind of result: safety, liveness and availability are separate properties.
+pub fn verdicts(summary: &Summary) -> Vec<(String, Tone)> {
+    let mut lines = Vec::new();
+    let mut is_limitation_seen = false;
+    for (label, seeds, tolerated) in summary.verdicts() {
+        let is_known = seeds > 0 && tolerated > 0;
+        is_limitation_seen |= is_known;
+        let limit = if is_known { format!(" (the scenario tolerates {tolerated})") } else { String::new() };
+        let tone = match seeds {
+            0 => Tone::Good,
+            _ if seeds <= tolerated => Tone::Warn,
+            _ => Tone::Bad,
+        };
+        lines.push((format!("{label}: {seeds}{limit}"), tone));
     }
+    if let Some(tolerance) = summary.tolerate.as_ref().filter(|_| is_limitation_seen) {
+        lines.push((format!("known limitation: {}", visible(&tolerance.because)), Tone::Warn));
+    }
+    let mut errors = Vec::new();
     if summary.panics + summary.hangs > 0 {
-        verdicts.push(format!("{}, {}", count(summary.panics, "panic"), count(summary.hangs, "hang")));
+        errors.push(format!("{}, {}", count(summary.panics, "panic"), count(summary.hangs, "hang")));
     }
     if summary.deaths > 0 {
-        verdicts.push(format!("{} ended their process", count(summary.deaths, "seed")));
+        errors.push(format!("{} ended their process", count(summary.deaths, "seed")));
     }
     if !summary.differing.is_empty() {
-        verdicts.push(format!("{} not deterministic", count(summary.differing.len() as u64, "seed")));
+        errors.push(format!("{} not deterministic", count(summary.differing.len() as u64, "seed")));
     }
-    let bad = summary.violations + summary.faults_of_the_harness() > 0;
-    style.paint(if bad { Tone::Bad } else { Tone::Good }, &verdicts.join(", "))
+    if !errors.is_empty() {
+        lines.push((format!("harness errors: {}", errors.join(", ")), Tone::Bad));
+    }
+    lines
 }
 
 fn text(summary: &Summary, power: Option<&Power>, style: Style) -> String {
-    let verdicts = verdicts(summary, style);
-    let mut lines =
-        vec![format!("{} under {}, {}: {verdicts}", summary.scenario, summary.system, count(summary.seeds, "seed"))];
+    let seeds = count(summary.seeds, "seed");
+    let mut lines = vec![format!("{} under {}, {seeds}{}", summary.scenario, summary.system, on(summary.sim))];
+    lines.extend(verdicts(summary).iter().map(|(line, tone)| style.paint(*tone, &hang("  ", line, 4))));
     let mut figure = |name: &str, text: String| lines.push(hang(&format!("  {name:<11}"), &text, 13));
     if !summary.checks.is_empty() {
         let checks: Vec<String> = summary

@@ -43,10 +43,14 @@ pub struct Nemesis {
     /// In percent, how many of its faults join another one: at the same node, while that one lasts or just before it.
     #[serde(skip_serializing_if = "is_zero")]
     pub joined_percent: u64,
+    /// For how long it isolates the leader at `until_ms`, after all other faults; 0: it does not. This forces a failover under every
+    /// seed, which also exposes state that the other faults left only on the leader.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub failover_ms: u64,
 }
 
-fn is_zero(percent: &u64) -> bool {
-    *percent == 0
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl Default for Nemesis {
@@ -62,6 +66,7 @@ impl Default for Nemesis {
             ranges,
             aimed_percent: 0,
             joined_percent: 0,
+            failover_ms: 0,
         }
     }
 }
@@ -167,6 +172,17 @@ impl Nemesis {
         }
     }
 
+    /// The closing isolation of the leader, if there is one.
+    fn failover(&self) -> Option<Fault> {
+        let kind = Isolate { target: Draw::leader(), from_clients: false }.into();
+        (self.failover_ms > 0).then_some(Fault {
+            at_ms: self.until_ms,
+            for_ms: Some(self.failover_ms),
+            kind,
+            when: None,
+        })
+    }
+
     /// Aims some of the faults, by draws of their own: those of the others stay as they are.
     fn aim(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut draw = Draw::named("aim", topology, &self.ranges, seed);
@@ -255,6 +271,7 @@ impl Nemesis {
         if self.aimed_percent > 0 {
             self.aim(&mut faults, topology, seed);
         }
+        faults.extend(self.failover());
         faults.sort_by_key(|fault| fault.at_ms);
         faults
     }
@@ -317,6 +334,7 @@ mod tests {
             ranges,
             aimed_percent: 0,
             joined_percent: 0,
+            failover_ms: 0,
         }
     }
 

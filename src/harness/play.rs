@@ -44,6 +44,7 @@ pub(super) fn quiet(scenario: Scenario) -> Scenario {
         name,
         title,
         story,
+        sim: None,
         sites,
         latency,
         timing,

@@ -23,6 +23,11 @@ pub trait Body: Send + Sync {
 
     /// Called for a copy that will never arrive.
     fn lost(&self, _reason: DropReason) {}
+
+    /// The wire format. Required of a body that is sent with [`Policy::External`].
+    fn encode(&self) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// A message's identity, as the trace records it.
@@ -92,6 +97,8 @@ struct Table {
     /// By sender, then receiver.
     links: Vec<Link<Parcel>>,
     ears: Vec<Ear>,
+    /// By host, the task that waits for frames to hand off to the external network.
+    senders: Vec<Option<Waker>>,
     due: Due,
 }
 
@@ -168,7 +175,8 @@ impl Carrier {
         let hosts = links.len().isqrt();
         assert_eq!(hosts * hosts, links.len(), "one latency per directed pair of hosts");
         let ears = (0..hosts).map(|_| Ear::default()).collect();
-        Carrier { hosts, recorder, table: Mutex::new(Table { links, ears, due: Due::new(hosts) }) }
+        let table = Table { links, ears, senders: vec![None; hosts], due: Due::new(hosts) };
+        Carrier { hosts, recorder, table: Mutex::new(table) }
     }
 
     /// Puts a message on its link.
@@ -238,7 +246,7 @@ impl Carrier {
             (0..all_ns.len()).filter(|at| all_ns[*at] <= now_ns).collect()
         };
         for at in due {
-            let (from, to) = (HostId((at / self.hosts) as u16), HostId((at % self.hosts) as u16));
+            let (from, to) = self.ends(at);
             self.with_link(from, to, |link, now_ns| link.depart(now_ns));
         }
     }
@@ -246,6 +254,52 @@ impl Carrier {
     /// When something that was delayed leaves next.
     pub fn next_departure_ns(&self) -> Option<u64> {
         lock(&self.table).due.departures.first_ns()
+    }
+
+    /// The next frame that `from` hands off to the external network by `until_ns`: its receiver, number and body.
+    pub(super) fn poll_handoff(
+        &self,
+        from: HostId,
+        until_ns: u64,
+        context: &Context<'_>,
+    ) -> Poll<(HostId, u64, Arc<dyn Body>)> {
+        let now_ns = self.recorder.now_ns();
+        let mut table = lock(&self.table);
+        let links = &mut table.links[from.index() * self.hosts..][..self.hosts];
+        match links.iter_mut().find_map(|link| link.hand_off(now_ns, until_ns)) {
+            Some((number, Parcel { letter, body, .. })) => Poll::Ready((letter.to, number, body)),
+            None => {
+                table.senders[from.index()] = Some(context.waker().clone());
+                Poll::Pending
+            }
+        }
+    }
+
+    /// The external network has delivered frame `number` of a link. Its receiver gets this body, not the one that was sent.
+    pub(super) fn receive_external(&self, from: HostId, to: HostId, number: u64, body: Arc<dyn Body>) {
+        self.with_link(from, to, |link, _| {
+            link.receive(number, |parcel| parcel.body = body);
+            Vec::new()
+        });
+    }
+
+    /// Records the frames that the external network has dropped, and wakes the senders that have frames waiting.
+    pub(super) fn sync_external(&self) {
+        let now_ns = self.recorder.now_ns();
+        let is_active = |link: &Link<Parcel>| link.has_overdue(now_ns) || link.next_handoff_ns().is_some();
+        let active: Vec<usize> = {
+            let links = &lock(&self.table).links;
+            (0..links.len()).filter(|at| is_active(&links[*at])).collect()
+        };
+        for at in active {
+            let (from, to) = self.ends(at);
+            self.with_link(from, to, Link::expire);
+        }
+    }
+
+    /// Sender and receiver of the link at this index.
+    fn ends(&self, at: usize) -> (HostId, HostId) {
+        (HostId((at / self.hosts) as u16), HostId((at % self.hosts) as u16))
     }
 
     /// The run ends: what was sent more than `grace` ago and has not arrived was lost.
@@ -275,9 +329,9 @@ impl Carrier {
     /// Changes a link, records the effects, and wakes each waiting task that now has to wake earlier.
     fn with_link(&self, from: HostId, to: HostId, change: impl FnOnce(&mut Link<Parcel>, u64) -> Vec<Effect<Parcel>>) {
         let now_ns = self.recorder.now_ns();
-        let (effects, wakers) = {
+        let (effects, wakers, sender) = {
             let mut guard = lock(&self.table);
-            let Table { links, ears, due } = &mut *guard;
+            let Table { links, ears, senders, due } = &mut *guard;
             let link = &mut links[from.index() * self.hosts + to.index()];
             let effects = change(link, now_ns);
             due.update(from.index(), to.index(), link);
@@ -286,9 +340,10 @@ impl Carrier {
                 let is_earlier = |at_ns: u64| ear.alarm_ns.is_none_or(|alarm_ns| at_ns < alarm_ns);
                 if link.next_arrival_ns(end).is_some_and(is_earlier) { ear.waker.take() } else { None }
             });
-            (effects, wakers)
+            (effects, wakers, link.next_handoff_ns().and_then(|_| senders[from.index()].take()))
         };
         wakers.into_iter().flatten().for_each(Waker::wake);
+        sender.into_iter().for_each(Waker::wake);
         effects.iter().for_each(|effect| self.record(effect));
     }
 
@@ -308,7 +363,7 @@ impl Carrier {
             let now_ns = self.recorder.now_ns();
             let next_ns = {
                 let mut guard = lock(&self.table);
-                let Table { links, ears, due } = &mut *guard;
+                let Table { links, ears, due, .. } = &mut *guard;
                 let next_ns = due.arrivals[host.index()].first_ns();
                 if next_ns.is_some_and(|next_ns| next_ns <= now_ns) {
                     let (other, end) = due.first_to(host.index());

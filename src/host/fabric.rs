@@ -9,7 +9,7 @@ use super::carrier::{Body, Carrier, Letter, Sent};
 use super::clock::Clocks;
 use super::connections::Connections;
 use super::fates::Fates;
-use super::link::Policy;
+use super::link::{Flow, Policy};
 use super::lock;
 use super::mailbox::Datagrams;
 use super::outside::Outside;
@@ -62,6 +62,8 @@ pub struct Fabric {
     bytes: AtomicU64,
     /// What the hosts have in place of simulated parts, if they are real.
     outside: Option<Outside>,
+    /// Whether requests and replies travel on an external network.
+    has_external_network: bool,
 }
 
 /// A message to be sent: sender, receiver and content.
@@ -103,12 +105,23 @@ impl Fabric {
             disk_failures: Mutex::default(),
             bytes: AtomicU64::new(0),
             outside: None,
+            has_external_network: false,
         }
     }
 
     /// Has its hosts use these in place of the simulated parts.
     pub fn with(self, outside: Outside) -> Fabric {
         Fabric { outside: Some(outside), ..self }
+    }
+
+    /// Sets whether requests and replies travel on an external network. If so, the caller must drive [`super::external`].
+    pub(crate) fn with_external_network(self, has_external_network: bool) -> Fabric {
+        Fabric { has_external_network, ..self }
+    }
+
+    /// The policy of a request or a reply on this connection.
+    pub(super) fn frame_policy(&self, connection: Flow) -> Policy {
+        if self.has_external_network { Policy::External(connection) } else { Policy::Frame(connection) }
     }
 
     /// What its hosts have in place of simulated parts.

@@ -21,12 +21,18 @@
 //! | its sender dies     | lost, if it has not left      | goes on                      | goes on  |
 //! | its receiver dies   | lost                          | goes on                      | lost     |
 //!
+//! A frame with [`Policy::External`] travels on another network (turmoil's), which does step 4 and supplies the latency of
+//! step 6. The link hands it off ([`Link::hand_off`]), whether the link is cut or not, and is told when it has crossed
+//! ([`Link::receive`]). It never drops such a frame because of a partition: it only notices that one did not cross
+//! ([`Link::expire`]).
+//!
 //! Nothing here knows a simulator, a clock or a task. The link is given the time, its state and the fate, and returns
 //! what becomes of a message and when. So any carrier can use it, even one that moves packets by the wall clock.
 
 use crate::fault::chaos::Fate;
 use crate::fault::fold::{LinkState, Passage};
 use crate::trace::DropReason;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The first retransmission time-out of a segment in nanoseconds (Linux's minimum). It doubles with each try (RFC 6298,
@@ -34,7 +40,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 const RETRANSMIT_NS: u64 = 200_000_000;
 
 /// Names a connection of frames or a byte stream.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Flow(pub u64);
 
 /// How a message goes through the order of effects.
@@ -43,6 +49,9 @@ pub enum Policy {
     /// A request or a reply on this connection. A lost frame breaks the connection without either end noticing: what is
     /// sent on it later is lost too, until the caller gives it up.
     Frame(Flow),
+    /// A frame that an external network carries. It waits for its jitter and for the delay of latency faults before the
+    /// handoff, and is lost if its sender crashes meanwhile.
+    External(Flow),
     /// A piece of this byte stream. Its sender's kernel retransmits it.
     Segment(Flow),
     /// Sent once and never again.
@@ -56,9 +65,13 @@ impl Policy {
         matches!(self, Policy::Segment(_))
     }
 
+    fn is_external(self) -> bool {
+        matches!(self, Policy::External(_))
+    }
+
     fn frame(self) -> Option<Flow> {
         match self {
-            Policy::Frame(connection) => Some(connection),
+            Policy::Frame(connection) | Policy::External(connection) => Some(connection),
             _ => None,
         }
     }
@@ -180,6 +193,12 @@ pub struct Link<M> {
     /// Copies under way, by the time when they arrive.
     under_way: Queue<M>,
     errands: Queue<M>,
+    /// External frames that have left, by the time of their handoff.
+    outbound: Queue<M>,
+    /// Frames that the external network has, by the time when they are due.
+    handed_off: Queue<M>,
+    /// When the last partition ended.
+    repaired_ns: u64,
 }
 
 impl<M: Clone> Link<M> {
@@ -195,6 +214,9 @@ impl<M: Clone> Link<M> {
             stopped: Vec::new(),
             under_way: Queue::default(),
             errands: Queue::default(),
+            outbound: Queue::default(),
+            handed_off: Queue::default(),
+            repaired_ns: 0,
         }
     }
 
@@ -253,10 +275,15 @@ impl<M: Clone> Link<M> {
     /// Steps 3 to 6 for one copy.
     fn leave(&mut self, at_ns: u64, copy: Copy<M>, effects: &mut Vec<Effect<M>>) {
         let connection = copy.policy.frame().map(|flow| self.connections.get(&flow).copied());
+        let is_external = copy.policy.is_external();
         match (connection, self.state.passage()) {
             (Some(Some(Connection { stage: Stage::Opening, .. })), _) => self.unconnected.push(copy),
-            (_, Passage::Cut) if !copy.policy.is_segment() => self.lose(copy, DropReason::Cut, effects),
+            (_, Passage::Cut) if !copy.policy.is_segment() && !is_external => self.lose(copy, DropReason::Cut, effects),
             (Some(None | Some(Connection { broken: true, .. })), _) => self.lose(copy, DropReason::Connection, effects),
+            (_, Passage::Cut) if is_external => self.outbound.insert(at_ns, copy),
+            (_, Passage::Open { extra_ns }) if is_external => {
+                self.outbound.insert(at_ns + extra_ns + copy.jitter_ns, copy)
+            }
             (_, Passage::Cut | Passage::Held) => {
                 effects.push(Effect::Held(copy.message.clone()));
                 self.stopped.push(copy);
@@ -293,12 +320,55 @@ impl<M: Clone> Link<M> {
         self.arriving(end).take(now_ns).map(|(_, copy)| copy.message)
     }
 
+    /// When the next external frame is to be handed off.
+    pub fn next_handoff_ns(&self) -> Option<u64> {
+        self.outbound.next_ns()
+    }
+
+    /// Takes the next external frame whose handoff is due by `until_ns`, with the number by which [`Link::receive`]
+    /// identifies it. The caller sends it on the external network.
+    pub fn hand_off(&mut self, now_ns: u64, until_ns: u64) -> Option<(u64, M)> {
+        let (at_ns, copy) = self.outbound.take(until_ns)?;
+        let frame = (copy.number, copy.message.clone());
+        self.handed_off.insert(at_ns.max(now_ns) + self.latency_ns, copy);
+        Some(frame)
+    }
+
+    /// The external network has delivered frame `number`; `store` puts the received content into the message. Does nothing
+    /// if the frame was lost meanwhile, with its connection or its receiver.
+    pub fn receive(&mut self, number: u64, store: impl FnOnce(&mut M)) {
+        let index = self.handed_off.copies().position(|copy| copy.number == number);
+        if let Some((due_ns, mut copy)) = index.and_then(|index| self.handed_off.0.remove(index)) {
+            store(&mut copy.message);
+            self.under_way.insert(due_ns, copy);
+        }
+    }
+
+    /// Whether [`Link::expire`] would find a frame.
+    pub fn has_overdue(&self, now_ns: u64) -> bool {
+        self.handed_off.next_ns().is_some_and(|due_ns| due_ns < now_ns)
+    }
+
+    /// Reports as lost every frame that was due before `now_ns` and that the external network has not delivered.
+    pub fn expire(&mut self, now_ns: u64) -> Vec<Effect<M>> {
+        let mut effects = Vec::new();
+        while let Some((due_ns, copy)) = now_ns.checked_sub(1).and_then(|before_ns| self.handed_off.take(before_ns)) {
+            let met_partition = self.state.cut || due_ns - self.latency_ns < self.repaired_ns;
+            // Otherwise no process was listening.
+            self.lose(copy, if met_partition { DropReason::Cut } else { DropReason::Connection }, &mut effects);
+        }
+        effects
+    }
+
     /// The active faults have changed the link. A copy that leaves at this instant meets the new state.
     pub fn changed(&mut self, now_ns: u64, state: LinkState) -> Vec<Effect<M>> {
         let mut effects = now_ns.checked_sub(1).map(|before_ns| self.depart(before_ns)).unwrap_or_default();
         let was = std::mem::replace(&mut self.state, state);
         if state.cut && !was.cut {
             self.sever(now_ns, &mut effects);
+        }
+        if was.cut && !state.cut {
+            self.repaired_ns = now_ns;
         }
         if (was.cut || was.hold) && matches!(state.passage(), Passage::Open { .. }) {
             self.release(now_ns, was.cut);
@@ -310,9 +380,10 @@ impl<M: Clone> Link<M> {
     /// A cut begins: copies under way or held are lost. An idle connection survives the cut, as in reality.
     fn sever(&mut self, now_ns: u64, effects: &mut Vec<Effect<M>>) {
         for copy in std::mem::take(&mut self.stopped) {
-            match copy.policy.is_segment() {
-                true => self.stopped.push(copy),
-                false => self.lose(copy, DropReason::Cut, effects),
+            match copy.policy {
+                Policy::Segment(_) => self.stopped.push(copy),
+                Policy::External(_) => self.outbound.insert(now_ns, copy),
+                _ => self.lose(copy, DropReason::Cut, effects),
             }
         }
         for end in [End::Receiver, End::Sender] {
@@ -355,7 +426,7 @@ impl<M: Clone> Link<M> {
     /// The connection is open: what waited for it leaves.
     pub fn open(&mut self, now_ns: u64, flow: Flow) -> Vec<Effect<M>> {
         self.connections.insert(flow, Connection { stage: Stage::Open, broken: false });
-        for copy in self.unconnected.extract_if(.., |copy| copy.policy == Policy::Frame(flow)) {
+        for copy in self.unconnected.extract_if(.., |copy| copy.policy.frame() == Some(flow)) {
             self.leaving.insert(now_ns, copy);
         }
         self.depart(now_ns)
@@ -374,14 +445,14 @@ impl<M: Clone> Link<M> {
     /// The connection cannot be opened, or its receiver has closed it: what is on it is lost.
     pub fn abandon(&mut self, flow: Flow) -> Vec<Effect<M>> {
         self.connections.remove(&flow);
-        self.drain(DropReason::Connection, |copy, _| copy.policy == Policy::Frame(flow))
+        self.drain(DropReason::Connection, |copy, _| copy.policy.frame() == Some(flow))
     }
 
     /// The process at the sending end is gone.
     pub fn sender_died(&mut self) -> Vec<Effect<M>> {
         self.connections.retain(|_, connection| connection.stage != Stage::Opening);
         self.drain(DropReason::Crash, |copy, arrives_ns| match copy.policy {
-            Policy::Frame(_) => arrives_ns.is_none(),
+            Policy::Frame(_) | Policy::External(_) => arrives_ns.is_none(),
             Policy::Errand => true,
             Policy::Segment(_) | Policy::Datagram => false,
         })
@@ -395,7 +466,7 @@ impl<M: Clone> Link<M> {
     /// A process starts at the receiving end: what arrived while there was none is lost.
     pub fn receiver_starts(&mut self, now_ns: u64) -> Vec<Effect<M>> {
         self.drain(DropReason::Connection, |copy, arrives_ns| {
-            matches!(copy.policy, Policy::Frame(_) | Policy::Datagram)
+            matches!(copy.policy, Policy::Frame(_) | Policy::External(_) | Policy::Datagram)
                 && arrives_ns.is_some_and(|at_ns| at_ns <= now_ns)
         })
     }
@@ -408,10 +479,12 @@ impl<M: Clone> Link<M> {
     /// Loses every copy for which `is_lost` holds; it is given the copy's arrival time if the copy is under way.
     fn drain(&mut self, reason: DropReason, is_lost: impl Fn(&Copy<M>, Option<u64>) -> bool) -> Vec<Effect<M>> {
         let mut lost: Vec<Copy<M>> = Vec::new();
-        lost.extend(self.leaving.extract(|copy, _| is_lost(copy, None)));
+        for waiting in [&mut self.leaving, &mut self.outbound] {
+            lost.extend(waiting.extract(|copy, _| is_lost(copy, None)));
+        }
         lost.extend(self.unconnected.extract_if(.., |copy| is_lost(copy, None)));
         lost.extend(self.stopped.extract_if(.., |copy| is_lost(copy, None)));
-        for arriving in [&mut self.under_way, &mut self.errands] {
+        for arriving in [&mut self.under_way, &mut self.errands, &mut self.handed_off] {
             lost.extend(arriving.extract(|copy, at_ns| is_lost(copy, Some(at_ns))));
         }
         lost.sort_by_key(|copy| copy.number);

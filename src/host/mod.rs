@@ -9,6 +9,7 @@
 //! * [`carrier`]: the links of a simulated run. `fates`: how faults name messages and decide for each.
 //! * `call`: calls as caller and handler see them. [`transport`]: multiplexed calls between hosts, with deadlines, reconnection and back-off; `connection`: the
 //!   connections that carry them.
+//! * `external`: the interface to an external network (turmoil) that carries those calls as datagrams.
 //! * [`stream`]: byte streams, for systems that bring their own protocol.
 //! * [`datagram`]: datagrams, which may be lost.
 //! * [`address`]: who has which address.
@@ -37,6 +38,7 @@ pub mod datagram;
 pub mod device;
 pub mod disk;
 pub mod echo;
+pub(crate) mod external;
 pub mod fabric;
 mod fates;
 pub mod folder;

@@ -9,10 +9,11 @@ pub use super::call::{CallError, Handler, Incoming};
 
 use super::carrier::{Body, Letter, Sent};
 use super::fabric::{Fabric, Sending};
-use super::link::{Flow, Policy};
+use super::link::Flow;
 use super::outside::{Call, Outside};
 use super::{Host, lock, task};
 use crate::trace::{DropReason, HostId, MessageKind, What};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,18 +51,45 @@ pub struct Transport {
 }
 
 /// A request frame.
+#[derive(Serialize, Deserialize)]
 struct Request {
     connection: Flow,
     /// Matches the reply; unique per caller process.
     call: u64,
     place: Option<u64>,
+    #[serde(with = "serde_bytes")]
     payload: Vec<u8>,
 }
 
 /// A reply frame.
+#[derive(Serialize, Deserialize)]
 struct Reply {
     call: u64,
+    #[serde(with = "serde_bytes")]
     payload: Vec<u8>,
+}
+
+/// The wire format of a frame. Generic, so that a frame is encoded by reference.
+#[derive(Serialize, Deserialize)]
+enum Frame<Q, R> {
+    Request(Q),
+    Reply(R),
+}
+
+impl Frame<&Request, &Reply> {
+    fn encode(&self) -> Option<Vec<u8>> {
+        // Room for the other fields too, so that the vector is allocated once.
+        let (Frame::Request(Request { payload, .. }) | Frame::Reply(Reply { payload, .. })) = self;
+        postcard::to_extend(self, Vec::with_capacity(payload.len() + 64)).ok()
+    }
+}
+
+/// Decodes the result of [`Body::encode`] for a request or a reply.
+pub(super) fn decode(bytes: &[u8]) -> Option<Arc<dyn Body>> {
+    Some(match postcard::from_bytes::<Frame<Request, Reply>>(bytes).ok()? {
+        Frame::Request(request) => Arc::new(request),
+        Frame::Reply(reply) => Arc::new(reply),
+    })
 }
 
 /// The end of a connection, as its caller learns it.
@@ -167,11 +195,15 @@ impl Transport {
         let (from, to, class) = (self.id, request.from, request.class.reply());
         let sending = Sending { from, to, class, cause: Some(request.message), payload: &reply.payload, place };
         let sent = self.fabric.send(sending);
-        self.fabric.carry(sent, Policy::Frame(connection), Arc::new(reply));
+        self.fabric.carry(sent, self.fabric.frame_policy(connection), Arc::new(reply));
     }
 }
 
 impl Body for Request {
+    fn encode(&self) -> Option<Vec<u8>> {
+        Frame::Request(self).encode()
+    }
+
     fn arrive(self: Arc<Self>, at: &Host, letter: &Letter) {
         let (recorder, transport) = (at.fabric().recorder(), at.transport());
         match &*lock(&transport.requests) {
@@ -186,6 +218,10 @@ impl Body for Request {
 }
 
 impl Body for Reply {
+    fn encode(&self) -> Option<Vec<u8>> {
+        Frame::Reply(self).encode()
+    }
+
     fn arrive(self: Arc<Self>, at: &Host, letter: &Letter) {
         let &Letter { from, to, message, class } = letter;
         let recorder = at.fabric().recorder();
@@ -273,7 +309,7 @@ impl Peer {
             _ => None,
         };
         drop(state);
-        self.fabric.carry(sent, Policy::Frame(connection), Arc::new(request));
+        self.fabric.carry(sent, self.fabric.frame_policy(connection), Arc::new(request));
         refused.map(|reply| reply.send(Err(CallError::NotSent)));
     }
 

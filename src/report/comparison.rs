@@ -1,38 +1,49 @@
 //! The comparison: what each system did under the same cut, side by side.
 
-use super::style::{Style, Tone, WIDTH, broken_name, seconds, wrap};
+use super::style::{Style, Tone, WIDTH, broken_name, count, on, seconds, wrap};
 use super::timeline::timeline;
+use crate::check::CheckName;
 use crate::check::primaries::{acknowledged_during, overlaps};
 use crate::fault::model::Fault;
 use crate::kv;
-use crate::run::compare::{Ended, Seen, is_safety, resolved_targets, unmet};
+use crate::run::compare::{Ended, Seen, resolved_targets, unmet};
 use crate::run::{Comparison, Difference, Liveness, Outage, Outcome, Run, Served, Verdict};
+use crate::scenario::Site;
 use crate::trace::Trace;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Columns for the names of the rows.
-const LABEL: usize = 26;
-/// Up to how many faults have a row each without `--verbose`.
-const FEW: usize = 3;
+const LABEL: usize = 30;
+/// Up to how many sites have a row each without `--verbose`.
+const MAX_SITE_ROWS: usize = 2;
 
-/// A comparison as text of 80 columns: the figures that differ and why, then the timeline.
+/// A comparison as text of 80 columns: at most six rows with the verdict first, a counterexample, and the timeline.
 ///
-/// `verbose` adds the rows that explain more than they decide (per node, per period, messages), every
-/// certificate and the faults.
+/// `verbose` adds the other figures (per node, per period, messages), every certificate, the first differences and the faults.
 pub fn comparison(comparison: &Comparison, verbose: bool, style: Style) -> String {
-    let Some(first) = comparison.runs.first() else { return String::new() };
-    let title = format!("{}, seed {}: {}", first.outcome.scenario, first.outcome.seed, first.scenario.title);
+    let runs = &comparison.runs;
+    let Some(first) = runs.first() else { return String::new() };
+    let Outcome { scenario, seed, sim, .. } = &first.outcome;
+    let sim = sim.filter(|_| runs.iter().all(|run| run.outcome.sim == *sim));
+    let title = format!("{scenario}, seed {seed}{}: {}", on(sim), first.scenario.title);
     let mut text = vec![style.paint(Tone::Strong, &wrap(&title, WIDTH, 2))];
-    text.push(header(&comparison.runs, style));
-    text.extend(rows(&comparison.runs, verbose, style));
-    text.push(String::new());
-    text.extend(evidence(comparison, verbose, style));
+    text.push(header(runs, style));
+    text.extend(summary(runs, style));
     if verbose {
         text.push(String::new());
-        text.extend(faults(&comparison.runs));
+        text.extend(details(runs, style));
     }
-    style.plain_text(&(text.join("\n") + "\n\n")) + &timeline(&comparison.runs, style)
+    let evidence = evidence(comparison, verbose, style);
+    if !evidence.is_empty() {
+        text.push(String::new());
+        text.extend(evidence);
+    }
+    if verbose {
+        text.push(String::new());
+        text.extend(faults(runs));
+    }
+    style.plain_text(&(text.join("\n") + "\n\n")) + &timeline(runs, style)
 }
 
 /// A cell and its tone.
@@ -82,76 +93,87 @@ fn row(label: &str, cells: Vec<Cell>, style: Style) -> String {
     (0..height).map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The share that each site was served in time, in the strictest period there is; in all of them if `verbose`.
-fn in_time(runs: &[Run], verbose: bool, style: Style) -> Vec<String> {
+/// The rows that decide the comparison, and a note that defines availability.
+fn summary(runs: &[Run], style: Style) -> Vec<String> {
     let mut rows = Vec::new();
-    let whole = ["settled", "faults", "run"];
-    // The strictest period there is: a run without faults has the last only.
-    let has = |during: &str| runs.iter().any(|run| run.outcome.served(during).offered > 0);
-    let periods: Vec<&str> = whole.into_iter().filter(|during| has(during)).collect();
-    for during in periods.iter().take(if verbose { usize::MAX } else { 1 }) {
-        rows.push(heading(&runs[0].outcome, during));
-        for site in sites(runs) {
-            // A long site name loses its end: columns stay columns.
-            let cells = runs.iter().map(|run| availability(&run.outcome, site, during)).collect();
-            rows.push(row(&format!("  {site:.22}"), cells, style));
-        }
-    }
-    rows
-}
-
-fn rows(runs: &[Run], verbose: bool, style: Style) -> Vec<String> {
-    let mut rows = in_time(runs, verbose, style);
     let mut add =
         |label: &str, cell: &dyn Fn(&Run) -> Cell| rows.push(row(label, runs.iter().map(cell).collect(), style));
-    add("  in the whole run", &|run| share(run.outcome.served("run")));
-    add("late / unserved", &|run| {
-        let all = run.outcome.served("run");
-        Cell::plain(format!("{} / {}", all.late, all.unserved))
-    });
-    add("recovered after", &|run| match (run.outcome.liveness, run.outcome.recovered_ms) {
-        (Liveness::Failed, _) => Cell::judged("not in time", true),
-        (_, Some(ms)) => Cell::plain(seconds(ms * 1_000_000)),
-        (_, None) => Cell::plain("-"),
-    });
-    let outages = &runs[0].outcome.outages;
-    for (index, outage) in outages.iter().enumerate().filter(|_| verbose || outages.len() <= FEW) {
-        add(&format!("outage, {}", outage.fault), &|run| {
-            // A fault aimed at what only some systems do strikes only some.
-            let same = run.outcome.outages.get(index).filter(|found| found.fault == outage.fault);
-            let text = |Outage { during_ms, after_ms, .. }: &Outage| {
-                format!("{}, after {}", seconds(during_ms * 1_000_000), seconds(after_ms * 1_000_000))
-            };
-            Cell::plain(same.map_or("-".into(), text))
-        });
-    }
-    add("conflicting / lost acks", &|run| {
-        let (conflicting, lost) = (run.outcome.conflicting_acks, run.outcome.lost_acked_writes);
-        Cell::judged(format!("{conflicting} / {lost}"), conflicting + lost > 0)
-    });
+    add("verdict", &verdict);
     add("linearizable", &|run| match run.outcome.linearizable {
         Some(true) => Cell::judged("yes", false),
         Some(false) => Cell::judged("no", true),
         None => Cell("unknown, budget spent".into(), Some(Tone::Warn)),
     });
-    if verbose {
-        add("replicas equal at the end", &|run| Cell::judged(yes(run.outcome.converged), !run.outcome.converged));
-        add("moves of the primary", &|run| Cell::plain(run.outcome.leader_changes));
-        add("messages sent", &|run| Cell::plain(run.outcome.counters.messages_sent));
-        add("lost / reordered / twice", &|run| {
-            let counters = &run.outcome.counters;
-            let (dropped, reordered) = (counters.messages_dropped, counters.messages_reordered);
-            Cell::plain(format!("{dropped} / {reordered} / {}", counters.messages_duplicated))
-        });
-        for node in nodes(&runs[0].trace) {
-            add(&format!("acknowledged by {node}"), &|run| {
-                Cell::plain(run.outcome.acks_by_node.get(node).copied().unwrap_or(0))
-            });
+    add("2 nodes acknowledging writes", &|run| {
+        Cell::judged(format!("for {:.1} s", run.outcome.two_writers_s), run.outcome.two_writers_s > 0.0)
+    });
+    add("acknowledged writes lost", &|run| {
+        Cell::judged(run.outcome.lost_acked_writes, run.outcome.lost_acked_writes > 0)
+    });
+    let during = if runs[0].outcome.served("faults").offered > 0 { "faults" } else { "run" };
+    match sites(runs) {
+        sites if sites.len() > MAX_SITE_ROWS => add("availability", &|run| share(run.outcome.served(during))),
+        sites => {
+            for site in sites {
+                // A long name is shortened, so that the columns stay aligned.
+                let label = format!("availability, {} ({})", site.name, count(site.nodes.into(), "node"));
+                add(&format!("{label:.*}", LABEL - 1), &|run| availability(&run.outcome, &site.name, during));
+            }
         }
-        add("digest", &|run| Cell(run.outcome.digest.to_string().chars().take(16).collect(), Some(Tone::Dim)));
     }
-    add("two leaders for", &|run| Cell::plain(two_leaders_and_acks(run)));
-    add("verdict", &|run| verdict(run));
+    let note = format!("Availability: {}", period(&runs[0], during));
+    rows.push(style.paint(Tone::Dim, &wrap(&note, WIDTH, 2)));
+    rows
+}
+
+/// The rows of `--verbose`.
+fn details(runs: &[Run], style: Style) -> Vec<String> {
+    let mut rows = Vec::new();
+    for during in ["settled", "faults", "run"].into_iter().filter(|during| runs[0].outcome.served(during).offered > 0) {
+        rows.push(wrap(&period(&runs[0], during), WIDTH, 2));
+        for site in sites(runs) {
+            let cells = runs.iter().map(|run| availability(&run.outcome, &site.name, during)).collect();
+            rows.push(row(&format!("  {:.*}", LABEL - 3, site.name), cells, style));
+        }
+    }
+    let mut add =
+        |label: &str, cell: &dyn Fn(&Run) -> Cell| rows.push(row(label, runs.iter().map(cell).collect(), style));
+    add("served late / not served", &|run| {
+        let all = run.outcome.served("run");
+        Cell::plain(format!("{} / {}", all.late, all.unserved))
+    });
+    add("recovery after the last fault", &|run| match (run.outcome.liveness, run.outcome.recovered_ms) {
+        (Liveness::Failed, _) => Cell::judged("not in time", true),
+        (_, Some(ms)) => Cell::plain(seconds(ms * 1_000_000)),
+        (_, None) => Cell::plain("-"),
+    });
+    for (index, outage) in runs[0].outcome.outages.iter().enumerate() {
+        let stall = |run: &Run, ms: fn(&Outage) -> u64| {
+            // A triggered fault may fire under only some of the systems.
+            let same = run.outcome.outages.get(index).filter(|found| found.fault == outage.fault);
+            Cell::plain(same.map_or("-".into(), |outage| seconds(ms(outage) * 1_000_000)))
+        };
+        add(&format!("write stall, {}", outage.fault), &|run| stall(run, |outage| outage.during_ms));
+        add("  after it ended", &|run| stall(run, |outage| outage.after_ms));
+    }
+    add("conflicting acknowledgements", &|run| {
+        Cell::judged(run.outcome.conflicting_acks, run.outcome.conflicting_acks > 0)
+    });
+    add("replicas equal at the end", &|run| Cell::judged(yes(run.outcome.converged), !run.outcome.converged));
+    add("leader changes", &|run| Cell::plain(run.outcome.leader_changes));
+    add("2 nodes claiming leadership", &|run| Cell::plain(two_leaders(run)));
+    add("messages sent", &|run| Cell::plain(run.outcome.counters.messages_sent));
+    add("lost / reordered / duplicated", &|run| {
+        let counters = &run.outcome.counters;
+        let (dropped, reordered) = (counters.messages_dropped, counters.messages_reordered);
+        Cell::plain(format!("{dropped} / {reordered} / {}", counters.messages_duplicated))
+    });
+    for node in nodes(&runs[0].trace) {
+        add(&format!("acknowledged by {node}"), &|run| {
+            Cell::plain(run.outcome.acks_by_node.get(node).copied().unwrap_or(0))
+        });
+    }
+    add("digest", &|run| Cell(run.outcome.digest.to_string().chars().take(16).collect(), Some(Tone::Dim)));
     rows
 }
 
@@ -164,21 +186,23 @@ fn nodes(trace: &Trace) -> Vec<&str> {
 }
 
 /// The sites that have clients, in the scenario's order.
-fn sites(runs: &[Run]) -> Vec<&str> {
-    runs[0].scenario.sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect()
+fn sites(runs: &[Run]) -> Vec<&Site> {
+    runs[0].scenario.sites.iter().filter(|site| site.clients > 0).collect()
 }
 
-/// What the rows below are about, with the window in seconds.
-fn heading(outcome: &Outcome, during: &str) -> String {
-    let window = outcome.availability.iter().find(|figure| figure.during == during);
-    let at = |ms: Option<u64>| seconds(ms.unwrap_or(0) * 1_000_000);
-    let (from, until) = (at(window.map(|window| window.from_ms)), at(window.map(|window| window.until_ms)));
-    let what = match during {
-        "settled" => "under faults, after 3 election time-outs",
-        "faults" => "under faults",
-        _ => "whole run",
+/// Defines the availability figures of a period: deadline and time window.
+fn period(run: &Run, during: &str) -> String {
+    let window = run.outcome.availability.iter().find(|figure| figure.during == during);
+    let (from_ms, until_ms) = window.map_or((0, 0), |window| (window.from_ms, window.until_ms));
+    let what = match (during, run.plan.faults()) {
+        ("settled", _) => "once leaders have settled".into(),
+        ("faults", [only]) => format!("during the {}", only.kind.description().title),
+        ("faults", _) => "during the faults".into(),
+        _ => "in the whole run".into(),
     };
-    wrap(&format!("served in time, {from} to {until} ({what})"), WIDTH, 2)
+    let [deadline, from, until] =
+        [run.scenario.timing.operation_timeout_ms, from_ms, until_ms].map(|ms| ms as f64 / 1e3);
+    format!("requests served within {deadline} s, {what} ({from} s to {until} s)")
 }
 
 fn availability(outcome: &Outcome, site: &str, during: &str) -> Cell {
@@ -194,44 +218,41 @@ fn share(Served { offered, served_in_time, .. }: Served) -> Cell {
     }
 }
 
-/// Why two primaries at once were no split-brain, if they were none.
-fn two_believers(run: &Run) -> Option<String> {
-    let outcome = &run.outcome;
-    // Not worth a sentence.
-    if outcome.acting_primaries_overlap_s < 0.05 || outcome.linearizable != Some(true) {
-        return None;
-    }
-    let each = acknowledged_meanwhile(run).unwrap_or_else(|| "nothing".to_string());
-    Some(format!(
-        "{}: two leaders are no split-brain. A deposed one believes in itself until it hears of its successor. Acknowledged \
-         meanwhile: {each}; nothing contradicts.",
-        outcome.system
-    ))
+/// Explains two leaders in the timeline of a run in which they did no harm.
+fn stale_leader(run: &Run) -> Option<String> {
+    let Outcome { system, acting_primaries_overlap_s: overlap_s, two_writers_s, linearizable, .. } = &run.outcome;
+    // A shorter overlap is an ordinary handover.
+    (*overlap_s >= 0.05 && *two_writers_s == 0.0 && *linearizable == Some(true)).then(|| {
+        format!(
+            "{system}: two nodes considered themselves leader for {overlap_s:.1} s, but only one at a time acknowledged \
+             writes. That is a stale leader, not split-brain."
+        )
+    })
 }
 
-/// For how long two nodes acted as primary of the same keys, and what each acknowledged meanwhile.
-fn two_leaders_and_acks(run: &Run) -> String {
-    let text = format!("{} ms", run.outcome.two_leaders_ms());
-    acknowledged_meanwhile(run).map_or_else(|| text.clone(), |each| format!("{text} ({each})"))
-}
-
-/// What each of several simultaneous primaries acknowledged; `None` if there never were several.
-fn acknowledged_meanwhile(run: &Run) -> Option<String> {
+/// For how long two nodes acted as primary of the same keys, and how many operations each acknowledged meanwhile.
+fn two_leaders(run: &Run) -> String {
     let acknowledged = acknowledged_during(&overlaps(&run.trace), &run.history, &run.trace);
-    let each: Vec<_> = acknowledged.iter().map(|(node, acks)| format!("{} {acks}", run.trace.name(*node))).collect();
-    (!each.is_empty()).then(|| each.join(", "))
+    let each = acknowledged.iter().map(|(node, acks)| format!("; {} served {acks}", run.trace.name(*node)));
+    format!("for {:.1} s{}", run.outcome.acting_primaries_overlap_s, each.collect::<String>())
 }
 
+/// The verdict, which names each kind of property that was violated.
 fn verdict(run: &Run) -> Cell {
     let outcome = &run.outcome;
-    let expected = unmet(&run.scenario, outcome).is_empty();
-    match outcome.verdict {
-        Verdict::Inconclusive => Cell("inconclusive".into(), Some(Tone::Warn)),
-        verdict => {
-            let name = if verdict == Verdict::Pass { "pass" } else { "violation" };
-            Cell::judged(format!("{name}, {}expected", if expected { "as " } else { "not " }), !expected)
-        }
+    if outcome.verdict == Verdict::Inconclusive {
+        return Cell("inconclusive".into(), Some(Tone::Warn));
     }
+    let safety = if outcome.violates(CheckName::SplitBrain) { "split-brain" } else { "safety violation" };
+    let violated = [
+        outcome.safety_violations().next().map(|_| safety),
+        outcome.liveness_violations().next().map(|_| "liveness violation"),
+        outcome.violates(CheckName::ConnectedMajority).then_some("unavailable"),
+    ];
+    let violated: Vec<&str> = violated.into_iter().flatten().collect();
+    let name = if violated.is_empty() { "pass".into() } else { violated.join(" and ") };
+    let expected = unmet(&run.scenario, outcome).is_empty();
+    Cell::judged(format!("{name}, {}expected", if expected { "as " } else { "not " }), !expected)
 }
 
 /// The certificates, the first differences, and what was not as expected.
@@ -244,12 +265,9 @@ fn evidence(comparison: &Comparison, verbose: bool, style: Style) -> Vec<String>
         let found = certificates(&run.outcome, most, if verbose { usize::MAX } else { 1 });
         lines.extend(found.iter().map(|text| wrap(&format!("{}, {text}", run.outcome.system))));
     }
-    lines.extend(comparison.runs.iter().filter_map(two_believers).map(|text| wrap(&text)));
-    if let Some(difference) = &comparison.first_availability_difference {
-        lines.push(wrap(&format!("First served by one only: {}", sentence(difference))));
-    }
-    if let Some(difference) = &comparison.first_safety_difference {
-        lines.push(wrap(&format!("First served wrongly: {}", sentence(difference))));
+    lines.extend(comparison.runs.iter().filter_map(stale_leader).map(|text| wrap(&text)));
+    if verbose {
+        lines.extend(differences(comparison).iter().map(|text| wrap(text)));
     }
     for why in &comparison.unexpected {
         lines.push(style.paint(Tone::Bad, &wrap(&format!("Not as expected: {why}"))));
@@ -260,6 +278,18 @@ fn evidence(comparison: &Comparison, verbose: bool, style: Style) -> Vec<String>
     lines
 }
 
+/// The first operations that ended differently; one sentence if both kinds of difference are the same operation.
+fn differences(comparison: &Comparison) -> Vec<String> {
+    let line = |kind: &str, difference: &Difference| format!("First {kind} difference: {}", sentence(difference));
+    match (&comparison.first_availability_difference, &comparison.first_safety_difference) {
+        (Some(availability), Some(safety)) if availability == safety => vec![line("availability and safety", safety)],
+        (availability, safety) => {
+            let availability = availability.iter().map(|difference| line("availability", difference));
+            availability.chain(safety.iter().map(|difference| line("safety", difference))).collect()
+        }
+    }
+}
+
 /// How many certificates of one check are worth a person's time.
 pub(super) const SHOWN: usize = 3;
 
@@ -268,7 +298,7 @@ pub(super) const SHOWN: usize = 3;
 pub(super) fn certificates(outcome: &Outcome, most: usize, checks: usize) -> Vec<String> {
     let mut found: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for violation in &outcome.violations {
-        let key = (!is_safety(violation.check), Reverse(violation.check));
+        let key = (!violation.check.is_safety(), Reverse(violation.check));
         found.entry(key).or_default().push(&violation.certificate.sentence);
     }
     let mut texts = Vec::new();
@@ -330,6 +360,7 @@ fn faults(runs: &[Run]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::Violation;
     use crate::report::sample;
     use crate::run::compare::judge;
 
@@ -350,25 +381,35 @@ mod tests {
     }
 
     #[test]
-    fn it_says_what_each_system_did() {
+    fn the_table_has_six_rows_and_opens_with_the_verdict() {
         let text = comparison(&compared(&["raft", "dual-primary"]), false, Style::PLAIN);
-        for part in [
-            "split-brain, seed 7",
-            "served in time, 11.600 s to 20.000 s (under faults, after 3 election time-outs)",
-            " east                    0 % (0 of 150)",
-            " in the whole run",
-            "100 % (150 of 150)",
-            "78 % (786 of 1000)",
-            "0 / 214",
-            "10900 ms (n1 195, n4 195)",
-            "outage, partition         1.210 s, after 0.049 s",
-            "violation, as expected",
-            "neither node had applied the other's operation",
-            "First served by one only: #",
-            "First served wrongly: #267 of client 3",
+        let table: Vec<&str> = text.lines().skip(2).take_while(|line| !line.is_empty()).collect();
+        let expected = [
+            "verdict                       pass, as expected        split-brain, as expected",
+            "linearizable                  yes                      no",
+            "2 nodes acknowledging writes  for 0.0 s                for 10.7 s",
+            "acknowledged writes lost      0                        31",
+            "availability, west (3 nodes)  100 % (214 of 214)       96 % (207 of 214)",
+            "availability, east (2 nodes)  0 % (0 of 214)           96 % (207 of 214)",
+            "Availability: requests served within 2 s, during the partition (8 s to 20 s)",
+        ];
+        assert_eq!(table, expected);
+        assert!(text.replace("\n  ", " ").contains("neither node had applied the other's operation"), "{text}");
+        assert!(!text.contains("First "), "{text}");
+    }
+
+    #[test]
+    fn the_verdict_tells_safety_from_liveness_and_availability() {
+        let mut run = sample::run(&sample::scenario(), "dual-primary", 7);
+        let violation = run.outcome.violations[0].clone();
+        for (checks, expected) in [
+            (&[CheckName::LostWrite][..], "safety violation,"),
+            (&[CheckName::CatchUp], "liveness violation,"),
+            (&[CheckName::ConnectedMajority], "unavailable,"),
+            (&[CheckName::Liveness, CheckName::SplitBrain], "split-brain and liveness violation,"),
         ] {
-            let joined = text.replace("\n  ", " ");
-            assert!(joined.contains(part), "{part} in:\n{text}");
+            run.outcome.violations = checks.iter().map(|&check| Violation { check, ..violation.clone() }).collect();
+            assert!(verdict(&run).0.starts_with(expected), "{}", verdict(&run).0);
         }
     }
 
@@ -405,7 +446,14 @@ mod tests {
         let text = comparison(&compared(&["raft", "dual-primary"]), true, Style::PLAIN);
         for part in [
             "acknowledged by n5",
-            "served in time, 0.000 s to 34.000 s (whole run)",
+            "requests served within 2 s, once leaders have settled (11.6 s to 20 s)",
+            "requests served within 2 s, in the whole run (0 s to 34 s)",
+            "0 / 214",
+            "for 10.9 s; n1 served",
+            "write stall, partition        1.210 s",
+            "  after it ended              0.049 s",
+            "First availability difference: #",
+            "First safety difference: #267 of client 3",
             "fault 0: partition from 8.000 s to 20.000 s",
         ] {
             assert!(text.contains(part), "{part} in:\n{text}");

@@ -106,7 +106,7 @@ mod tests {
         let text = outcome(&run.outcome);
         let value: Value = serde_json::from_str(&text).unwrap();
         assert_eq!((value["schema"].as_u64(), value["kind"].as_str()), (Some(1), Some("outcome")));
-        let fields = "scenario system seed verdict violations liveness converged digest schedule_digest script_digest \
+        let fields = "scenario system seed sim two_writers_s verdict violations liveness converged digest schedule_digest script_digest \
                       acked failed unknown lost_acked_writes conflicting_acks linearizable leader_changes \
                       acting_primaries_overlap_s acks_by_node availability recovered_ms outages simulated_s tick_ms nodes \
                       hosts";

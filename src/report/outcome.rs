@@ -1,9 +1,11 @@
 //! One run, for a terminal.
 
 use super::comparison::{SHOWN, certificates};
-use super::style::{Style, Tone, WIDTH, count, hang, seconds, wrap};
+use super::style::{Style, Tone, WIDTH, count, hang, on, seconds, wrap};
+use crate::check::{CheckName, Violation};
 use crate::run::{Availability, Counters, Liveness, Outage, Outcome, Verdict};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// The verdict and the figures of one run, in at most 80 columns.
 pub fn outcome(outcome: &Outcome, style: Style) -> String {
@@ -12,14 +14,9 @@ pub fn outcome(outcome: &Outcome, style: Style) -> String {
         Verdict::Violation => (Tone::Bad, "violation"),
         Verdict::Inconclusive => (Tone::Warn, "inconclusive"),
     };
-    let mut lines = vec![format!(
-        "{} under {}, seed {}: {}, two leaders for {} ms",
-        outcome.scenario,
-        outcome.system,
-        outcome.seed,
-        style.paint(tone, verdict),
-        outcome.two_leaders_ms()
-    )];
+    let Outcome { scenario, system, seed, .. } = outcome;
+    let mut lines =
+        vec![format!("{scenario} under {system}, seed {seed}{}: {}", on(outcome.sim), style.paint(tone, verdict))];
     for text in certificates(outcome, SHOWN, usize::MAX) {
         lines.push(format!("  {}", style.paint(Tone::Bad, &wrap(&text, WIDTH - 2, 4))));
     }
@@ -29,6 +26,11 @@ pub fn outcome(outcome: &Outcome, style: Style) -> String {
     let counters = &outcome.counters;
     let all = outcome.served("run");
     let mut figure = |name: &str, text: String| lines.push(hang(&format!("  {name:<15}"), &text, 17));
+    figure("safety", safety(outcome));
+    figure("liveness", liveness(outcome));
+    if outcome.violates(CheckName::ConnectedMajority) {
+        figure("availability", "unavailable despite a connected majority".into());
+    }
     figure(
         "operations",
         format!(
@@ -45,15 +47,6 @@ pub fn outcome(outcome: &Outcome, style: Style) -> String {
     figure("acked by node", nodes.join(", "));
     longest(&outcome.outages).into_iter().for_each(|found| figure("outage", outage(found)));
     figure(
-        "after faults",
-        match (outcome.liveness, outcome.recovered_ms) {
-            (Liveness::Failed, _) => "some client was not served again in time".into(),
-            (_, Some(ms)) => format!("every site was served again after {}", seconds(ms * 1_000_000)),
-            (Liveness::Ok, None) => "live".into(),
-            (Liveness::NotRequired, None) => "no quorum was left, so nothing is required".into(),
-        },
-    );
-    figure(
         "primaries",
         format!(
             "{} to another node, {}, {} lost",
@@ -62,6 +55,10 @@ pub fn outcome(outcome: &Outcome, style: Style) -> String {
             count(outcome.lost_acked_writes, "acked write")
         ),
     );
+    if outcome.acting_primaries_overlap_s > 0.0 {
+        let (leading_s, writing_s) = (outcome.acting_primaries_overlap_s, outcome.two_writers_s);
+        figure("two leaders", format!("for {leading_s:.3} s; both acknowledged writes for {writing_s:.3} s"));
+    }
     if !outcome.inapplicable.is_empty() {
         let names: Vec<&str> = outcome.inapplicable.iter().map(|check| check.name()).collect();
         figure("do not apply", names.join(", "));
@@ -70,6 +67,25 @@ pub fn outcome(outcome: &Outcome, style: Style) -> String {
     figure("faults", faults(counters));
     figure("digest", outcome.digest.to_string());
     style.plain_text(&(lines.join("\n") + "\n"))
+}
+
+/// `violated: ` and the names of the failed checks; `None` if there are none.
+fn violated<'a>(violations: impl Iterator<Item = &'a Violation>) -> Option<String> {
+    let checks: BTreeSet<&str> = violations.map(|violation| violation.check.name()).collect();
+    (!checks.is_empty()).then(|| format!("violated: {}", Vec::from_iter(checks).join(", ")))
+}
+
+fn safety(outcome: &Outcome) -> String {
+    violated(outcome.safety_violations()).unwrap_or_else(|| "no violation found".into())
+}
+
+fn liveness(outcome: &Outcome) -> String {
+    violated(outcome.liveness_violations()).unwrap_or_else(|| match (outcome.liveness, outcome.recovered_ms) {
+        (Liveness::Failed, _) => "some client was not served again in time".into(),
+        (_, Some(ms)) => format!("every site was served again {} after the faults", seconds(ms * 1_000_000)),
+        (Liveness::Ok, None) => "live".into(),
+        (Liveness::NotRequired, None) => "no quorum was left, so nothing is required".into(),
+    })
 }
 
 /// The longest few.
@@ -132,11 +148,11 @@ mod tests {
         let run = sample::run(&sample::scenario(), "dual-primary", 7);
         let text = outcome(&run.outcome, Style::PLAIN);
         assert!(
-            text.starts_with(
-                "split-brain under dual-primary, seed 7: violation, two leaders for 10900 ms\n  split_brain"
-            ),
+            text.starts_with("split-brain under dual-primary, seed 7 on turmoil: violation\n  split_brain"),
             "{text}"
         );
+        assert!(text.contains("safety         violated: split_brain\n  liveness       every site"), "{text}");
+        assert!(text.contains("two leaders    for 10.900 s; both acknowledged writes for 10.700 s"), "{text}");
         assert!(text.contains(&run.outcome.digest.to_string()));
         assert!(text.lines().all(|line| line.len() <= WIDTH), "{text}");
     }

@@ -93,6 +93,11 @@ pub fn hang(lead: &str, text: &str, indent: usize) -> String {
     format!("{lead}{}", wrap_from(lead.chars().count(), text, WIDTH, indent))
 }
 
+/// ` on turmoil`, to follow the seed in a title; empty if no simulator ran it.
+pub fn on(simulator: Option<crate::run::Simulator>) -> String {
+    simulator.map_or(String::new(), |simulator| format!(" on {simulator}"))
+}
+
 /// As [`wrap`], where the first line has its first word at column `from`.
 fn wrap_from(from: usize, text: &str, width: usize, indent: usize) -> String {
     let mut lines = String::new();

@@ -4,7 +4,6 @@ use super::style::{Style, Tone, WIDTH};
 use crate::check::Certificate;
 use crate::check::primaries::{Tenure, tenures};
 use crate::run::Run;
-use crate::run::compare::is_safety;
 use crate::trace::{HostId, Role, Scope, What};
 use std::collections::BTreeSet;
 
@@ -12,6 +11,8 @@ use std::collections::BTreeSet;
 const LABEL: usize = 15;
 /// Columns for time.
 const RIBBON: usize = WIDTH - LABEL;
+const LEADER_ROLES: &str = "(L leader  c candidate  . follower)";
+const PRIMARY_ROLES: &str = "(P primary  p primary of some keys  . backup)";
 
 /// The runs of one schedule, one block of ribbons per system under a common time axis and fault bands.
 ///
@@ -25,14 +26,23 @@ pub fn timeline(runs: &[Run], style: Style) -> String {
         lines.extend(fault_bands(run, scale, style));
     }
     for run in runs {
-        lines.push(style.paint(Tone::Strong, &run.outcome.system));
+        let roles = if holds_elections(run) { LEADER_ROLES } else { PRIMARY_ROLES };
+        let name = format!("{:<1$}", run.outcome.system, LABEL - 1);
+        let separator = if name.len() + 1 + roles.len() > WIDTH { "\n" } else { " " };
+        lines.push(format!("{}{separator}{}", style.paint(Tone::Strong, &name), style.paint(Tone::Dim, roles)));
         lines.extend(ribbons(run, scale, style));
         lines.extend(conflicts(run, scale, style));
     }
-    lines.push(
-        style.paint(Tone::Dim, "P primary  p of some keys  c candidate  . backup  x down  ~ paused  ! violation"),
-    );
+    lines.push(style.paint(Tone::Dim, "x crashed  ~ paused  ! violation"));
     style.plain_text(&(lines.join("\n") + "\n"))
+}
+
+/// Whether the system elects leaders, and so is described in Raft's terms.
+fn holds_elections(run: &Run) -> bool {
+    run.trace
+        .events
+        .iter()
+        .any(|event| matches!(event.what, What::Vote { .. } | What::Role { role: Role::Candidate, .. }))
 }
 
 #[derive(Clone, Copy)]
@@ -98,6 +108,7 @@ fn fault_bands(run: &Run, scale: Scale, style: Style) -> Vec<String> {
 fn ribbons(run: &Run, scale: Scale, style: Style) -> Vec<String> {
     let tenures = tenures(&run.trace);
     let shards: BTreeSet<Scope> = tenures.iter().map(|tenure| tenure.scope).collect();
+    let leader = if holds_elections(run) { "L" } else { "P" };
     run.trace
         .node_ids()
         .map(|node| {
@@ -107,7 +118,7 @@ fn ribbons(run: &Run, scale: Scale, style: Style) -> Vec<String> {
                 .map(|same| {
                     let text: String = same.iter().collect();
                     match same[0] {
-                        'P' => style.paint(Tone::Good, &text),
+                        'P' => style.paint(Tone::Good, &leader.repeat(same.len())),
                         'p' => style.paint(Tone::Strong, &text),
                         'x' => style.paint(Tone::Bad, &text),
                         '~' | 'c' => style.paint(Tone::Warn, &text),
@@ -198,7 +209,7 @@ fn rank(mark: char) -> u8 {
 /// A line that marks when the operations that prove a safety violation were acknowledged, and for how long nobody was served
 /// although somebody had to be.
 fn conflicts(run: &Run, scale: Scale, style: Style) -> Option<String> {
-    let violations = || run.outcome.violations.iter().filter(|violation| is_safety(violation.check));
+    let violations = || run.outcome.violations.iter().filter(|violation| violation.check.is_safety());
     let ids: BTreeSet<u32> = violations().flat_map(|found| found.certificate.operations.iter().copied()).collect();
     let operations = run.history.operations.iter().filter(|operation| ids.contains(&operation.id));
     let times =
@@ -255,7 +266,7 @@ mod tests {
         let lines = lines("raft");
         // 34 s over 65 columns: a crash from 12 to 14 s, a pause from 15 to 16 s, an election at 0.9 s.
         let n1 = ribbon_of(&lines, " n1 west");
-        assert!(n1.starts_with(".P") && n1[1..].chars().all(|mark| mark == 'P'), "{n1}");
+        assert!(n1.starts_with(".L") && n1[1..].chars().all(|mark| mark == 'L'), "{n1}");
         assert_eq!(ribbon_of(&lines, " n2 west").matches('x').count(), 5);
         assert_eq!(ribbon_of(&lines, " n3 west").matches('~').count(), 3);
         assert!(ribbon_of(&lines, " n5 east").chars().all(|mark| mark == '.'));

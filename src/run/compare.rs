@@ -113,7 +113,7 @@ pub fn compare_while(
     for system in systems {
         let run = run_while(same.as_ref().unwrap_or(scenario), *system, seed, options, is_wanted)?;
         if same.is_none() && materialise(&run.scenario, seed).schedule.faults.iter().any(|fault| fault.when.is_some()) {
-            let mut given = run.scenario.materialised(system.name(), seed);
+            let mut given = run.scenario.materialised(system.name(), seed).with_simulator(scenario.simulator());
             given.explicit.as_mut().expect("it is materialised").schedule = run.plan.faults().to_vec();
             same = Some(given);
         }
@@ -127,7 +127,7 @@ pub fn judge(scenario: &Scenario, runs: Vec<Run>) -> Comparison {
     let evidence: BTreeSet<u32> = runs
         .iter()
         .flat_map(|run| &run.outcome.violations)
-        .filter(|violation| is_safety(violation.check))
+        .filter(|violation| violation.check.is_safety())
         .flat_map(|violation| violation.certificate.operations.iter().copied())
         .collect();
     let mut unexpected = Vec::new();
@@ -149,11 +149,6 @@ pub fn judge(scenario: &Scenario, runs: Vec<Run>) -> Comparison {
         inconclusive,
         runs,
     }
-}
-
-/// Whether a check is about safety: waiting can never repair what it finds.
-pub fn is_safety(check: CheckName) -> bool {
-    !matches!(check, CheckName::Liveness | CheckName::ConnectedMajority | CheckName::Convergence)
 }
 
 /// What each role-named target of a run's faults resolved to, in the order the faults began.
@@ -226,7 +221,7 @@ pub fn unmet(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     let expected = scenario.expect.get(&outcome.system).unwrap_or(&default);
     let system = &outcome.system;
     let mut unmet = Vec::new();
-    let broken: Vec<_> = outcome.violations.iter().filter(|violation| is_safety(violation.check)).collect();
+    let broken: Vec<_> = outcome.violations.iter().filter(|violation| violation.check.is_safety()).collect();
     match expected.safety {
         Safety::Holds => unmet.extend(
             broken
@@ -248,11 +243,15 @@ pub fn unmet(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     }
     let mut found = outcome.violations.iter().filter(|found| found.check == CheckName::ConnectedMajority);
     match (expected.strands_majority, found.next()) {
-        (false, Some(found)) => {
+        (false, Some(found)) if expected.tolerate.as_ref().is_none_or(|known| known.unavailable_percent == 0) => {
             unmet.push(format!("{system} was to serve under faults, but: {}", found.certificate.sentence));
         }
         (true, None) => unmet.push(format!("{system} was to leave a connected majority unserved, but did not")),
         _ => {}
+    }
+    let lagging = outcome.violations.iter().find(|found| found.check == CheckName::CatchUp);
+    if let (Some(found), Safety::Holds) = (lagging, expected.safety) {
+        unmet.push(format!("{system} was to keep its replicas up to date, but: {}", found.certificate.sentence));
     }
     match (expected.live, outcome.liveness) {
         (Some(true) | None, Liveness::Failed) => {

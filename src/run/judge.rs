@@ -29,7 +29,8 @@ pub fn judge(
     let situations = situations::count(&plan.world, &evidence.trace, &history);
     let reasons = case.reasons(&findings, &situations);
     let outcome = case.outcome(findings, &reasons, situations);
-    let (scenario, Evidence { trace, message_faults, bytes_between_nodes, .. }) = (scenario.clone(), evidence);
+    let Evidence { simulator, trace, message_faults, bytes_between_nodes, .. } = evidence;
+    let scenario = Scenario { sim: simulator, ..scenario.clone() };
     Run { scenario, plan, outcome, message_faults, trace, history, reasons, bytes_between_nodes }
 }
 
@@ -229,10 +230,12 @@ impl Case<'_> {
             scripted.operations.iter().filter(|operation| is(&operation.status)).count() as u64
         };
         let is_lost_write = |violation: &&Violation| violation.check == CheckName::LostWrite;
+        let overlaps = check::primaries::overlaps(trace);
         let mut outcome = Outcome {
             scenario: self.scenario.name.clone(),
             system: self.subject.name.clone(),
             seed: world.seed,
+            sim: self.evidence.simulator,
             verdict,
             inapplicable: check::raft::inapplicable(&self.evidence.trace).to_vec(),
             inconclusive: reasons.iter().map(|reason| reason.why.clone()).collect(),
@@ -250,7 +253,8 @@ impl Case<'_> {
             violations,
             linearizable,
             leader_changes: check::primaries::leader_changes(trace),
-            acting_primaries_overlap_s: check::primaries::total_ns(&check::primaries::overlaps(trace)) as f64 / 1e9,
+            acting_primaries_overlap_s: check::primaries::total_ns(&overlaps) as f64 / 1e9,
+            two_writers_s: check::primaries::two_writers_ns(&overlaps, history) as f64 / 1e9,
             acks_by_node: check::primaries::acks_by_node(&scripted, trace),
             availability: figures::availability(self.scenario, self.plan, history),
             recovered_ms,

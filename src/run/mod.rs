@@ -37,6 +37,8 @@ pub use plan::{Plan, deployment, plan};
 pub use subject::{Judge, Judged, Options, Subject};
 pub use system::System;
 
+pub use crate::sim::Simulator;
+
 use crate::clients::{Clients, People};
 use crate::scenario::Scenario;
 use crate::sim::{SimulationError, simulate_while};
@@ -138,6 +140,9 @@ fn run_plan(
     is_wanted: &dyn Fn() -> bool,
     people: Option<Rc<dyn People>>,
 ) -> Result<Run, RunError> {
+    if !subject.cluster.runs_on_turmoil() {
+        plan.world.simulator = Simulator::Fast;
+    }
     let is_played = people.is_some();
     let clients = Rc::new(Clients::new(&plan.world, &plan.load, subject.cluster.clone(), people));
     let cluster = &subject.cluster;

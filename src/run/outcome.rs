@@ -5,6 +5,7 @@ use crate::check::{CheckName, Violation};
 use crate::fault::chaos::MessageFault;
 use crate::history::History;
 use crate::scenario::{Explicit, Recorded, Scenario, Situation};
+use crate::sim::Simulator;
 use crate::trace::Trace;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A finished run with all its evidence.
 #[derive(Debug, Clone)]
 pub struct Run {
-    /// The scenario, as in its file.
+    /// The scenario, as in its file; `sim` names the simulator that ran it.
     pub scenario: Scenario,
     /// What the scenario and the seed determine: hosts, links, faults, script.
     pub plan: Plan,
@@ -224,6 +225,8 @@ pub struct Outcome {
     pub system: String,
     /// The seed.
     pub seed: u64,
+    /// The simulator; `None` for real processes and for a user's service.
+    pub sim: Option<Simulator>,
     /// The judgement.
     pub verdict: Verdict,
     /// What failed.
@@ -259,6 +262,9 @@ pub struct Outcome {
     pub leader_changes: u64,
     /// Simulated seconds during which two or more nodes acted as primary of the same keys.
     pub acting_primaries_overlap_s: f64,
+    /// Simulated seconds during which two such nodes were both acknowledging writes.
+    #[serde(default)]
+    pub two_writers_s: f64,
     /// Acknowledgements of the script's operations, by node name: they add up to `acked`.
     pub acks_by_node: BTreeMap<String, u64>,
     /// Availability per site and period.
@@ -294,9 +300,19 @@ impl Outcome {
         all
     }
 
-    /// For how long two nodes led at the same time, in milliseconds. It is shown beside every verdict: nobody guesses it.
-    pub fn two_leaders_ms(&self) -> u64 {
-        (self.acting_primaries_overlap_s * 1000.0).round() as u64
+    /// The violations of safety properties.
+    pub fn safety_violations(&self) -> impl Iterator<Item = &Violation> {
+        self.violations.iter().filter(|violation| violation.check.is_safety())
+    }
+
+    /// The violations of liveness properties: the system did not recover after the faults.
+    pub fn liveness_violations(&self) -> impl Iterator<Item = &Violation> {
+        self.violations.iter().filter(|violation| violation.check.is_liveness())
+    }
+
+    /// Whether the run tested enough for the absence of a violation to count.
+    pub fn is_conclusive(&self) -> bool {
+        self.inconclusive.is_empty()
     }
 
     /// The names of the checks that failed, each once, in order.

@@ -42,6 +42,7 @@ pub fn plan(scenario: &Scenario, seed: u64) -> Plan {
     };
     let world = World {
         seed,
+        simulator: scenario.simulator(),
         tick_ms: timing.tick_ms,
         duration_ms: timing.duration_ms,
         latency_ns: World::latencies(&topology, |from, to| scenario.one_way_ns(&topology, from, to)),

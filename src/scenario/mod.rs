@@ -33,6 +33,7 @@ use crate::fault::model::{Chaos, Fault};
 use crate::fault::topology::{SiteShape, Topology};
 use crate::kv::transaction::Consistency;
 use crate::kv::{Key, Op};
+use crate::sim::Simulator;
 use crate::trace::HostId;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
@@ -54,6 +55,9 @@ pub struct Scenario {
     /// The story in prose: what happens, what to watch for.
     #[serde(default)]
     pub story: String,
+    /// The simulator, if the file names one. See [`Scenario::simulator`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sim: Option<Simulator>,
     /// The data centres, in order; nodes are numbered `n1`, `n2`, ... across them.
     pub sites: Vec<Site>,
     /// One-way latencies.
@@ -167,8 +171,8 @@ pub struct Between {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Timing {
-    /// For how long the hosts of somebody else's service run in turn, at most: they have a clock each. The testbed's own systems share
-    /// one, which jumps from event to event.
+    /// The longest tick: on turmoil, and for a user's service, hosts run in turn for one tick each, and faults are applied between
+    /// ticks. The `fast` simulator has no ticks.
     pub tick_ms: u64,
     /// How long clients and faults go on. A quiet period for liveness and the final reads follows.
     pub duration_ms: u64,
@@ -240,6 +244,24 @@ pub struct Expectation {
     /// Bounds on the share of the operations offered per site that are served in time while faults are active.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub availability: Vec<AvailabilityBound>,
+    /// Known limitations, which a sweep reports without failing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tolerate: Option<Tolerance>,
+}
+
+/// The share of a sweep's seeds, in percent and rounded up to whole seeds, that may end in a known limitation. Safety and liveness
+/// violations cannot be tolerated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Tolerance {
+    /// Seeds in which the system is unavailable despite a connected majority.
+    #[serde(default)]
+    pub unavailable_percent: u64,
+    /// Inconclusive seeds.
+    #[serde(default)]
+    pub inconclusive_percent: u64,
+    /// The reason, which the sweep prints.
+    pub because: String,
 }
 
 /// Whether a scenario expects a system to stay safe.
@@ -328,6 +350,23 @@ pub struct Recorded {
 }
 
 impl Scenario {
+    /// The simulator on which it runs: the one that it names, or else turmoil. A recording that names none was made on `fast`.
+    pub fn simulator(&self) -> Simulator {
+        self.sim.unwrap_or(if self.explicit.is_some() { Simulator::Fast } else { Simulator::Turmoil })
+    }
+
+    /// The same scenario on this simulator.
+    #[must_use]
+    pub fn with_simulator(self, simulator: Simulator) -> Scenario {
+        Scenario { sim: Some(simulator), ..self }
+    }
+
+    /// The same scenario on the `fast` simulator, unless it names one: for campaigns and interactive use.
+    #[must_use]
+    pub fn prefer_fast(self) -> Scenario {
+        Scenario { sim: self.sim.or(Some(Simulator::Fast)), ..self }
+    }
+
     /// The hosts of a run and their names.
     ///
     /// # Panics

@@ -42,6 +42,7 @@ impl Scenario {
         let Materialised { schedule, script, message_faults } = materialise(&drawn, seed);
         let verdict = Recorded { verdict: "inconclusive".into(), checks: Vec::new(), digest: digest::of("") };
         let (system, schedule) = (system.to_owned(), schedule.faults);
-        Scenario { explicit: Some(Explicit { seed, system, schedule, script, message_faults, verdict }), ..drawn }
+        let explicit = Some(Explicit { seed, system, schedule, script, message_faults, verdict });
+        Scenario { explicit, sim: Some(self.simulator()), ..drawn }
     }
 }

@@ -330,6 +330,11 @@ fn check_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) -> Ch
         let help = format!("allowed: up to `timing.duration_ms`, which is {duration_ms}");
         return complain(at("until_ms"), "faults would outlast the run", help);
     }
+    if nemesis.failover_ms > duration_ms - nemesis.until_ms {
+        let help =
+            format!("allowed: up to `timing.duration_ms` - `until_ms`, which is {}", duration_ms - nemesis.until_ms);
+        return complain(at("failover_ms"), "the isolation of the leader would outlast the run", help);
+    }
     if nemesis.min_ms == 0 || nemesis.min_ms > nemesis.max_ms {
         let help = format!("allowed: 1 to `max_ms`, which is {}", nemesis.max_ms);
         return complain(at("min_ms"), format!("a shortest fault of {} ms", nemesis.min_ms), help);
@@ -361,6 +366,16 @@ fn check_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) -> Ch
 }
 
 fn expected(system: &str, expectation: &Expectation, sites: &[Site]) -> Checked {
+    if let Some(tolerance) = &expectation.tolerate {
+        let at = |field: &'static str| path!["expect", system.to_string(), "tolerate", field];
+        let shares = [
+            ("unavailable_percent", tolerance.unavailable_percent),
+            ("inconclusive_percent", tolerance.inconclusive_percent),
+        ];
+        if let Some((field, percent)) = shares.into_iter().find(|(_, percent)| *percent > 100) {
+            return complain(at(field), format!("{percent} % of the seeds is out of range"), "allowed: 0 to 100");
+        }
+    }
     for (index, bound) in expectation.availability.iter().enumerate() {
         let at = |field: &'static str| path!["expect", system.to_string(), "availability", index, field];
         let homes: Vec<&str> = sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();

@@ -65,13 +65,14 @@ impl Injector {
             let [before, after] = change.map(|states| self.with_panicked(states));
             self.carry_out(machines, &before, &after);
         }
+        // Before the edges: the power went in the last tick, and its fault may end now.
+        for fault in self.fabric.processes().take_struck() {
+            self.change(machines, |active, _| active.strike(fault));
+        }
         self.take_aimed(now);
         let now_ns = now.as_nanos() as u64;
         while let Some(edge) = self.edges.pop_if(|edge| edge.t_ns <= now_ns) {
             self.apply(machines, &edge);
-        }
-        for fault in self.fabric.processes().take_struck() {
-            self.change(machines, |active, _| active.strike(fault));
         }
         for panic in self.fabric.processes().take_panics() {
             self.change(machines, |_, panicked| panicked.extend([(panic.host, now + RESTART_PAUSE)]));

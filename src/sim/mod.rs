@@ -4,23 +4,24 @@
 //! * [`world`]: the parts of a world, as plain data.
 //! * [`workload`]: what runs on its hosts.
 //! * `course`: what happens beside what hosts do, and the end.
-//! * `seats`: hosts that share a clock, which jumps from event to event. `apart`: hosts with a runtime each.
+//! * `turmoil` and `fast`: the two [`Simulator`]s. `apart`: the executor for users' services, with a runtime for each host.
 //! * `watch`: waits for the moments of aimed faults.
 //! * `inject`: applies the changes of each edge of the fault schedule.
 //! * `pulse`: whether the hosts go on, for another thread.
 
 mod apart;
 mod course;
+mod fast;
 mod inject;
 mod pulse;
-mod seats;
+mod turmoil;
 mod watch;
 pub mod workload;
 pub mod world;
 
 pub use pulse::Pulse;
 pub use workload::Workload;
-pub use world::World;
+pub use world::{Simulator, World};
 
 use crate::fault::chaos::MessageFault;
 use crate::fault::model::{Ineffective, Schedule};
@@ -57,6 +58,8 @@ trait Machines {
 
 /// The results of a simulation.
 pub struct Evidence {
+    /// The simulator that ran it; `None` for a user's service, which has an executor of its own, and for real processes.
+    pub simulator: Option<Simulator>,
     /// Every event, in order.
     pub trace: Trace,
     /// The faults as they were carried out: aimed ones where they acted, if they did.
@@ -148,7 +151,9 @@ pub fn simulate_while<W: Workload + 'static>(
         active: world.active()?,
         message_faults: world.message_faults.clone(),
     };
-    let fabric = Arc::new(Fabric::new(recorder, names, config));
+    let simulator = (!workload.is_apart()).then_some(world.simulator);
+    let fabric = Fabric::new(recorder, names, config).with_external_network(simulator == Some(Simulator::Turmoil));
+    let fabric = Arc::new(fabric);
     let hosts: Vec<Host> = (0..world.topology.hosts() as u16).map(|id| Host::new(HostId(id), fabric.clone())).collect();
     let pulse = Pulse::here();
     let goes_on = || {
@@ -163,11 +168,12 @@ pub fn simulate_while<W: Workload + 'static>(
         Ok(())
     };
     let course = Course::new(world, fabric.clone(), hosts.clone(), workload.clone());
-    let ran = match workload.is_apart() {
-        true => apart::run(world, &hosts, workload, course, &goes_on),
-        false => seats::run(world, hosts, workload, course, &goes_on),
+    let ran = match simulator {
+        Some(Simulator::Turmoil) => turmoil::run(world, &hosts, workload, course, &goes_on),
+        Some(Simulator::Fast) => fast::run(world, hosts, workload, course, &goes_on),
+        None => apart::run(world, &hosts, workload, course, &goes_on),
     };
-    let ended = ran.map(|course| finish(course, workload));
+    let ended = ran.map(|course| finish(course, workload, simulator));
     pulse.end();
     ended
 }
@@ -198,13 +204,14 @@ fn tasks() -> LocalSet {
 /// A message that was sent longer ago than this, and has not arrived at the end, counts as lost.
 const GRACE: Duration = Duration::from_secs(5);
 
-fn finish<W: Workload>(course: Course<W>, workload: &Rc<W>) -> (Evidence, W::Record) {
+fn finish<W: Workload>(course: Course<W>, workload: &Rc<W>, simulator: Option<Simulator>) -> (Evidence, W::Record) {
     let Course { fabric, injector, ended, .. } = course;
     fabric.settle(GRACE);
     let record = workload.finish(fabric.recorder());
     let (mut trace, message_faults) = (fabric.recorder().take_trace(), fabric.take_message_faults());
     let schedule = injector.acted(&mut trace);
     let evidence = Evidence {
+        simulator,
         trace,
         schedule,
         message_faults,

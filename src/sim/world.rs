@@ -4,13 +4,28 @@ use crate::fault::chaos::MessageFault;
 use crate::fault::fold::{Active, ScheduleError, Timeline, Topology};
 use crate::fault::model::{Chaos, Schedule};
 use crate::trace::HostId;
+use serde::{Deserialize, Serialize};
+
+/// The simulator on which a run executes. A seed determines the run on each, but the two runs differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
+#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Simulator {
+    /// Each node is a turmoil host, and every message crosses turmoil's network.
+    Turmoil,
+    /// An event-driven executor that skips idle time, for long campaigns.
+    Fast,
+}
 
 /// Hosts, the links between them, and the faults.
 #[derive(Debug, Clone)]
 pub struct World {
     /// The seed: feeds jitter, hashes and the hosts' own randomness.
     pub seed: u64,
-    /// The simulator's step, in milliseconds.
+    /// The simulator. On turmoil, latencies must be whole milliseconds and the same in both directions.
+    pub simulator: Simulator,
+    /// The longest tick of a simulator that has ticks, in milliseconds.
     pub tick_ms: u64,
     /// How long the load goes on, in milliseconds. A fault without an end lasts longer; a fault with an end may, too.
     pub duration_ms: u64,

@@ -6,7 +6,8 @@
 //! sweep, one after the other in one file or read one by one, count as one log.
 
 use crate::rng::seeds::{Seeds, Shard};
-use crate::run::Outcome;
+use crate::run::{Outcome, Simulator};
+use crate::scenario::Tolerance;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -27,6 +28,12 @@ pub struct Header {
     pub scenario_digest: Digest,
     /// The system.
     pub system: String,
+    /// The simulator. A log that names none was written when `fast` was the only one.
+    #[serde(default = "fast")]
+    pub sim: Simulator,
+    /// The known limitations that the scenario declares for the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tolerate: Option<Tolerance>,
     /// The first seed.
     pub first_seed: u64,
     /// How many seeds there are, from that one on.
@@ -41,6 +48,10 @@ pub struct Header {
     /// Whether time ends this sweep: then `seeds` is no more than its upper limit, and no seed after the last one is missing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_open: bool,
+}
+
+fn fast() -> Simulator {
+    Simulator::Fast
 }
 
 /// Which part of a sweep a log is, if several machines share it.
@@ -299,6 +310,8 @@ pub(super) fn header(first_seed: u64, seeds: u64) -> Header {
         argument: "split-brain".into(),
         scenario_digest: crate::trace::digest::of(&1),
         system: "raft".into(),
+        sim: Simulator::Turmoil,
+        tolerate: None,
         first_seed,
         seeds,
         check_steps: 9,

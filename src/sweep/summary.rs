@@ -1,9 +1,9 @@
 //! What a sweep found, in figures.
 
-use super::log::How;
+use super::log::{Header, How};
 use crate::check::CheckName;
-use crate::run::{Counters, Liveness, Outcome, Verdict};
-use crate::scenario::Situation;
+use crate::run::{Counters, Liveness, Outcome, Simulator, Verdict};
+use crate::scenario::{Situation, Tolerance};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,13 +18,21 @@ pub struct Summary {
     pub scenario: String,
     /// The system.
     pub system: String,
+    /// The simulator.
+    pub sim: Option<Simulator>,
+    /// The known limitations that the scenario declares for the system.
+    pub tolerate: Option<Tolerance>,
     /// How many seeds were run.
     pub seeds: u64,
     /// Seeds in which a check failed.
     pub violations: u64,
+    /// Seeds that violate a safety property.
+    pub safety_violations: u64,
+    /// Seeds in which the system was unavailable despite a connected majority.
+    pub unavailable: u64,
     /// Seeds that prove nothing.
     pub inconclusive: u64,
-    /// Seeds after whose faults the system did not come back in time.
+    /// Seeds that violate a liveness property: the system did not recover in time after the faults.
     pub liveness_failures: u64,
     /// Seeds per failed check.
     pub checks: BTreeMap<CheckName, u64>,
@@ -126,12 +134,50 @@ impl Summary {
         Summary { scenario: scenario.into(), system: system.into(), jobs, profile: PROFILE, ..Summary::default() }
     }
 
+    /// An empty summary of the sweep that `header` describes.
+    pub fn of_sweep(header: &Header, jobs: usize) -> Summary {
+        let Header { scenario, system, sim, tolerate, .. } = header;
+        Summary { sim: Some(*sim), tolerate: tolerate.clone(), ..Summary::new(scenario, system, jobs) }
+    }
+
+    /// How many seeds may be unavailable despite a connected majority.
+    pub fn max_unavailable(&self) -> u64 {
+        self.share(|tolerance| tolerance.unavailable_percent)
+    }
+
+    /// How many seeds may be inconclusive. Never all of them: such a sweep has tested nothing.
+    pub fn max_inconclusive(&self) -> u64 {
+        self.share(|tolerance| tolerance.inconclusive_percent).min(self.seeds.saturating_sub(1))
+    }
+
+    fn share(&self, percent: fn(&Tolerance) -> u64) -> u64 {
+        self.seeds.saturating_mul(self.tolerate.as_ref().map_or(0, percent)).div_ceil(100)
+    }
+
+    /// Whether a check failed, other than as the scenario tolerates.
+    pub fn has_failures(&self) -> bool {
+        self.safety_violations + self.liveness_failures > 0 || self.unavailable > self.max_unavailable()
+    }
+
+    /// The number of seeds of each kind that did not pass, with its label and the number that is tolerated.
+    pub fn verdicts(&self) -> [(&'static str, u64, u64); 4] {
+        [
+            ("safety violations", self.safety_violations, 0),
+            ("liveness violations", self.liveness_failures, 0),
+            ("unavailable despite a connected majority", self.unavailable, self.max_unavailable()),
+            ("inconclusive", self.inconclusive, self.max_inconclusive()),
+        ]
+    }
+
     /// Adds a run.
     pub fn add(&mut self, outcome: &Outcome) {
         self.seeds += 1;
         self.violations += u64::from(outcome.verdict == Verdict::Violation);
         self.inconclusive += u64::from(outcome.verdict == Verdict::Inconclusive);
-        self.liveness_failures += u64::from(outcome.liveness == Liveness::Failed);
+        self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
+        let is_live = outcome.liveness != Liveness::Failed && outcome.liveness_violations().next().is_none();
+        self.liveness_failures += u64::from(!is_live);
+        self.unavailable += u64::from(outcome.violates(CheckName::ConnectedMajority));
         let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
         for check in failed {
             *self.checks.entry(check).or_insert(0) += 1;

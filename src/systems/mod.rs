@@ -76,6 +76,12 @@ pub trait Cluster {
         false
     }
 
+    /// Whether it can run on turmoil, which carries only the calls of [`Host::transport`]. A cluster that sends anything else
+    /// returns false, and runs on the `fast` simulator.
+    fn runs_on_turmoil(&self) -> bool {
+        true
+    }
+
     /// A cluster whose processes go by the machine's clock waits here for it, and returns true: this is then called at each tick.
     fn pace(&self) -> bool {
         false

@@ -92,15 +92,11 @@ fn off_a_terminal_there_is_no_colour_and_ascii_on_request() {
     assert!(ran.out.is_ascii() && !ran.out.contains('\x1b'), "{}", ran.out);
     assert!(ran.out.lines().all(|line| line.len() <= 80), "{}", ran.out);
     let table = ran.out.lines().take_while(|line| !line.starts_with("time")).count() - 1;
-    assert!(table <= 22, "a README has room for 22 lines: {}", ran.out);
-    for part in [
-        "served in time, 3.000 s to 6.000 s (under faults)",
-        "  west  ",
-        "late / unserved",
-        "two leaders for",
-        "First served by one only",
-        "time",
-    ] {
+    assert!(table <= 16, "a README has room for 16 lines: {}", ran.out);
+    assert!(ran.out.lines().nth(2).unwrap().starts_with("verdict"), "{}", ran.out);
+    for part in
+        ["on turmoil", "during the partition (3 s to 6 s)", "west (2 nodes)", "2 nodes acknowledging writes", "time"]
+    {
         assert!(ran.out.contains(part), "{part} in {}", ran.out);
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 /// The command in the README, without `cargo run -- `.
 const COMMAND: &str = "compare split-brain --seed 7";
 /// As many lines as the README has room for.
-const LINES: usize = 22;
+const LINES: usize = 36;
 
 /// The README up to the transcript, the transcript, and the rest.
 fn split(readme: &str) -> (&str, &str, &str) {
@@ -21,9 +21,7 @@ fn the_readme_shows_what_the_command_prints() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
     let readme = std::fs::read_to_string(&path).unwrap();
     let (before, shown, after) = split(&readme);
-    let ran = Folder::new().run(&format!("{COMMAND} --ascii"));
-    let (table, _timeline) = ran.out.split_once("\n\ntime").unwrap();
-    let printed = format!("{table}\n");
+    let printed = Folder::new().run(&format!("{COMMAND} --ascii")).out;
     assert!(printed.lines().count() <= LINES, "{printed}");
     if shown == printed {
         return;

@@ -45,7 +45,7 @@ fn whoever_runs_a_recorded_run_sees_it_again() {
     // With another system or seed it is another run, and says so.
     let other = folder.run(&format!("run {RECORDED} --system raft --seed 4"));
     assert_eq!(other.code, 0, "{}", other.err);
-    let was = "passes now: recorded was linearizability, lost_write, split_brain with dual-primary, seed 3";
+    let was = "passes now: recorded was linearizability, lost_write, split_brain with dual-primary, seed 3, on turmoil";
     assert!(other.out.ends_with(&format!("{was}\n")), "{}", other.out);
     let compared = folder.run(&format!("compare {RECORDED} --format json"));
     assert_eq!(compared.last()["seed"], 3, "every command takes the recorded seed");

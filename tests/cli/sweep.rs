@@ -47,6 +47,57 @@ fn an_expected_violation_turns_the_exit_code_round() {
 }
 
 #[test]
+fn outcomes_recordings_and_replay_commands_name_the_simulator() {
+    let folder = Folder::new();
+    let mut digests = Vec::new();
+    for (flag, sim) in [("", "turmoil"), (" --sim fast", "fast")] {
+        let outcome = folder.run(&format!("run small.toml --seed 3 --out {sim}.toml --format json{flag}")).last();
+        assert_eq!(outcome["sim"], sim);
+        assert!(folder.run(&format!("replay {sim}.toml")).out.contains("identical"));
+        let sweep = folder.run(&format!("sweep small.toml --seeds 3..4 --expect violation --out {sim}.jsonl{flag}"));
+        let merged = folder.run(&format!("sweep merge {sim}.jsonl --expect violation"));
+        for ran in [sweep, merged] {
+            assert!(ran.out.contains(&format!("run small.toml --system raft --seed 3 --sim {sim}\n")), "{}", ran.out);
+        }
+        assert!(folder.read(&format!("{sim}.jsonl")).contains(outcome["digest"].as_str().unwrap()), "the same run");
+        digests.push(outcome["digest"].clone());
+    }
+    assert_ne!(digests[0], digests[1]);
+    assert_eq!(folder.run("sweep merge turmoil.jsonl fast.jsonl").code, 65, "they are different sweeps");
+    let unnamed = folder.read("fast.toml").replace("sim = \"fast\"\n", "");
+    assert!(!unnamed.contains("sim ="));
+    folder.write("unnamed.toml", &unnamed);
+    assert!(folder.run("replay unnamed.toml").out.contains("identical"), "it is replayed on `fast`");
+    assert_eq!(folder.run("replay unnamed.toml --sim turmoil --format json").lines()[0]["sim"], "turmoil");
+}
+
+#[test]
+fn a_declared_limitation_is_reported_and_does_not_fail_the_sweep() {
+    let folder = Folder::new();
+    // openraft leaves a connected majority unserved in every seed of this scenario.
+    let strict = include_str!("../../sims/partial-partition.toml");
+    folder.write("strict.toml", strict);
+    folder.write(
+        "known.toml",
+        &format!("{strict}\n[expect.raft.tolerate]\nunavailable_percent = 50\nbecause = \"No pre-vote.\""),
+    );
+    let counts = "  safety violations: 0\n  liveness violations: 0\n  unavailable despite a connected majority: 1";
+    let ran = folder.run("sweep strict.toml --seeds 1 --sample 0");
+    assert!(ran.code == 1 && ran.out.contains(counts), "{}", ran.out);
+    let swept = folder.run("sweep known.toml --seeds 1 --sample 0 --out log.jsonl --junit report.xml");
+    for ran in [swept, folder.run("sweep merge log.jsonl")] {
+        assert!(ran.code == 0 && ran.out.contains(counts), "{}", ran.out);
+        assert!(
+            ran.out.contains("seed 0: unavailable") && ran.out.contains("known limitation: No pre-vote."),
+            "{}",
+            ran.out
+        );
+    }
+    assert!(folder.read("report.xml").contains(r#"skipped="1" errors="0" failures="0""#));
+    assert_eq!(folder.run("sweep known.toml --seeds 2 --sample 0").code, 1, "more often than declared");
+}
+
+#[test]
 fn every_failure_gets_a_line_that_replays_it() {
     let folder = Folder::new();
     let ran = folder.run("sweep brief.toml --seeds 2 --system dual-primary");
@@ -296,7 +347,7 @@ fn memory_that_runs_out_names_the_seed_and_costs_no_other() {
         let why = line["why"].as_str().unwrap();
         assert!(why.starts_with("harness: its process ended with signal: 6 (SIGABRT)"), "{line}");
         assert!(why.contains("memory allocation of ") && why.ends_with("(--memory allows 64 MiB)"), "{line}");
-        assert_eq!(line["replay"], format!("schism run hungry.toml --system raft --seed {seed}"));
+        assert_eq!(line["replay"], format!("schism run hungry.toml --system raft --seed {seed} --sim turmoil"));
     }
     assert_eq!(ran.last()["deaths"], 2);
     let read = folder.run("sweep merge log.jsonl --format json");

@@ -172,7 +172,7 @@ fn dead_files(tree: &Tree) -> Vec<String> {
         ];
         !parents.iter().any(|parent| declares(parent, name).is_some())
     };
-    let roots = ["/lib.rs", "/main.rs", "src/lab/engine.rs"];
+    let roots = ["/lib.rs", "/main.rs", "src/lab/engine.rs", "tests/split_brain.rs"];
     tree.keys()
         .filter(|file| file.ends_with(".rs") && ["src/", "tests/", "crates/"].iter().any(|top| file.starts_with(top)))
         .filter(|file| !roots.iter().any(|root| file.ends_with(root)))

@@ -15,7 +15,7 @@ const BUGS: [Bug; 2] = [Bug::CasOutsideLog, Bug::RetryAppliedAgain];
 
 /// A few seconds of every fault.
 fn brief() -> Scenario {
-    let mut scenario = load(SCENARIO).unwrap();
+    let mut scenario = load(SCENARIO).unwrap().prefer_fast();
     let nemesis = scenario.nemesis.as_mut().unwrap();
     (nemesis.faults, nemesis.start_ms, nemesis.until_ms, nemesis.max_ms) = (3, 500, 3000, 2000);
     (scenario.timing.duration_ms, scenario.workload.operations) = (4000, 480);

@@ -13,7 +13,7 @@ use schism_experiments::systems::planted::Bug;
 
 #[test]
 fn plain_bugs_are_found_within_a_few_seeds_and_the_clean_system_passes_them() {
-    let scenario = load(SCENARIO).unwrap();
+    let scenario = load(SCENARIO).unwrap().prefer_fast();
     let ran = |system, seed| run(&scenario, system, seed, &Options::default()).unwrap().outcome;
     for (bug, check) in [
         (Bug::VoteNotSynced, CheckName::Monotonic),
@@ -39,7 +39,7 @@ fn plain_bugs_are_found_within_a_few_seeds_and_the_clean_system_passes_them() {
 #[test]
 fn a_planted_bug_makes_no_engine_panic() {
     schism_experiments::systems::register();
-    let scenario = load(SCENARIO).unwrap();
+    let scenario = load(SCENARIO).unwrap().prefer_fast();
     for (system, seed) in [
         ("purge-past-snapshot", 0),
         ("reply-to-wrong-request", 0),
@@ -63,7 +63,7 @@ fn a_planted_bug_makes_no_engine_panic() {
 /// What a power loss would take, and what a client at the primary would read, is known without a power loss.
 #[test]
 fn what_a_disk_would_lose_shows_without_a_fault() {
-    let mut scenario = load(SCENARIO).unwrap();
+    let mut scenario = load(SCENARIO).unwrap().prefer_fast();
     scenario.nemesis = None;
     (scenario.timing.duration_ms, scenario.workload.operations) = (5000, 600);
     let checks = |bug: Option<Bug>| {
@@ -77,7 +77,7 @@ fn what_a_disk_would_lose_shows_without_a_fault() {
 
 /// In a run with the bug a client or the service suffers, and without it no check fails.
 fn does_harm(bug: Bug, scenario: &str, seed: u64) {
-    let scenario = load(scenario).unwrap();
+    let scenario = load(scenario).unwrap().prefer_fast();
     let outcome = |system| run(&scenario, system, seed, &Options::default()).unwrap().outcome;
     let harmed = outcome(bug.system());
     assert_eq!(harmed.verdict, Verdict::Violation, "{bug} under {}", scenario.name);
@@ -119,7 +119,7 @@ fn what_the_zoo_does_not_find_another_scenario_does() {
 /// What a torn write leaves, what is durable first, and which snapshot counts: the moments at which the power goes there.
 #[test]
 fn power_losses_strike_where_a_disk_gets_something_new() {
-    let scenario = load("power-loss").unwrap();
+    let scenario = load("power-loss").unwrap().prefer_fast();
     for (bug, seed, check) in [
         (Bug::WrittenBehindTorn, 4, CheckName::LogDurability),
         (Bug::HeaderBeforeRows, 5, CheckName::Liveness),
@@ -136,7 +136,7 @@ fn power_losses_strike_where_a_disk_gets_something_new() {
 /// In these runs no client sees harm. What nodes tell of their leases and their states shows the bug.
 #[test]
 fn leases_and_states_are_compared_before_a_client_sees_harm() {
-    let scenario = load("every-fault").unwrap();
+    let scenario = load("every-fault").unwrap().prefer_fast();
     for (bug, seed, check) in [
         (Bug::GrantForgotten, 1, "lease_exclusivity"),
         (Bug::RenewedFromAnswer, 0, "lease_exclusivity"),
@@ -153,7 +153,7 @@ fn leases_and_states_are_compared_before_a_client_sees_harm() {
 /// A leader that starts again and does not know how much was committed serves a stale read here; the system `raft` waits.
 #[test]
 fn a_leader_that_restarts_reads_only_what_it_has_applied_again() {
-    let scenario = load("tests/runs/zoo-read-after-restart-1939-shrunk.toml").unwrap();
+    let scenario = load("tests/runs/zoo-read-after-restart-1939-shrunk.toml").unwrap().prefer_fast();
     let verdict = |system| run(&scenario, system, 1939, &Options::default()).unwrap().outcome.failed_checks();
     assert!(verdict(Bug::ReadAfterRestart.system()).contains(&"linearizability".to_string()));
     assert!(verdict(System::RAFT).is_empty());
@@ -161,7 +161,7 @@ fn a_leader_that_restarts_reads_only_what_it_has_applied_again() {
 
 /// Node 1 is down for a while, and later all nodes are, so that what each forgets nobody remembers.
 fn with_all_nodes_down() -> Scenario {
-    let mut scenario = load("split-brain").unwrap();
+    let mut scenario = load("split-brain").unwrap().prefer_fast();
     let kill = |at_ms, node: &str| {
         let kind = Kill { target: Target(node.into()) }.into();
         Fault { at_ms, for_ms: Some(4_000), kind, when: None }
@@ -218,7 +218,7 @@ fn the_page_tells_of_each_bug_what_the_list_does() {
 
 #[test]
 fn the_fence_closes_a_race_that_breaks_log_matching() {
-    let scenario = schism::scenario::load("deposed-leader").unwrap();
+    let scenario = load("deposed-leader").unwrap().prefer_fast();
     let breaks = |system, seed| {
         let run = run(&scenario, system, seed, &Options::default()).unwrap();
         run.outcome.violates(CheckName::LogMatching)
@@ -238,7 +238,7 @@ fn the_fence_closes_a_race_that_breaks_log_matching() {
 /// node is dead is on its way to nobody.
 #[test]
 fn a_single_error_of_a_disk_hits_the_installation_of_a_snapshot() {
-    let mut scenario = load("every-fault").unwrap();
+    let mut scenario = load("every-fault").unwrap().prefer_fast();
     scenario.nemesis = None;
     scenario.timing.duration_ms = 12_000;
     let away = Kill { target: Target("n3".into()) }.into();

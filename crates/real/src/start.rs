@@ -70,6 +70,7 @@ pub fn run(
     let message_faults: Vec<MessageFault> =
         serde_json::from_str(&found.message_faults).map_err(|error| RealError::Harness(error.to_string()))?;
     let evidence = Evidence {
+        simulator: None,
         trace,
         schedule: plan.world.schedule.clone(),
         message_faults,

@@ -130,11 +130,11 @@ impl Protocol {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Start {
-    /// The first node of the first site.
+    /// The first node of the site with the most nodes; of several such sites, the first.
     #[default]
-    FirstSite,
-    /// The first node of the last site.
-    LastSite,
+    LargestSite,
+    /// The first node of the site with the fewest nodes; of several such sites, the last.
+    SmallestSite,
 }
 
 /// A process of a node.
@@ -336,10 +336,10 @@ impl Layout {
 
     /// The layout of a scenario, with the nodes' data folders in the folder `data`.
     pub fn of(scenario: &Scenario, topology: &Topology, starts_on: Start, data: &str) -> Layout {
-        let mut sites = topology.sites.iter().filter(|site| !site.nodes.is_empty());
+        let sites = topology.sites.iter().filter(|site| !site.nodes.is_empty());
         let site = match starts_on {
-            Start::FirstSite => sites.next(),
-            Start::LastSite => sites.next_back(),
+            Start::LargestSite => sites.rev().max_by_key(|site| site.nodes.len()),
+            Start::SmallestSite => sites.rev().min_by_key(|site| site.nodes.len()),
         };
         Layout {
             nodes: topology.node_ids().collect(),
@@ -409,7 +409,7 @@ version = 1
 name = "mine"
 title = "a store of mine"
 install = "make install"
-starts_on = "last_site"
+starts_on = "smallest_site"
 protocol = { speaks = "redis", port = 6379 }
 lists = { all = "{node}={address}" }
 
@@ -437,8 +437,9 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
         let layout = Layout::of(&scenario, &scenario.topology(), subject.starts_on, "/data");
         let all = "n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3,n4=10.0.0.4,n5=10.0.0.5";
         let command = |node| layout.lines(&subject, HostId(node))[0].command.join(" ");
-        assert_eq!(command(1), format!("store --me n1 --of {all} --dir /data/n1 --follow 10.0.0.4"));
-        assert_eq!(command(4), format!("store --me n4 --of {all} --dir /data/n4"));
+        assert_eq!(command(1), format!("store --me n1 --of {all} --dir /data/n1"));
+        assert_eq!(command(4), format!("store --me n4 --of {all} --dir /data/n4 --follow 10.0.0.1"));
+        assert_eq!(Layout::of(&scenario, &scenario.topology(), Start::LargestSite, "/data").first, HostId(3));
         assert_eq!(layout.lines(&subject, HostId(1))[0].files["store.conf"], "quorum { 3 }");
     }
 

@@ -47,7 +47,7 @@ fn told(arguments: &[String]) -> Result<ExitCode, Box<dyn Error>> {
         }
         ["events", file, from, to] => events(&scenario::load(file)?, from.parse()?, to.parse()?),
         ["shrink", scenario, system, seed, check, out] => {
-            smallest(&scenario::load(scenario)?, system.parse()?, seed.parse()?, check, Path::new(out))
+            smallest(&scenario::load(scenario)?.prefer_fast(), system.parse()?, seed.parse()?, check, Path::new(out))
         }
         ["hunt", scenario, system, seeds] => hunt(scenario, system.parse()?, seeds.parse()?),
         _ => {
@@ -80,7 +80,7 @@ fn shown(exhibit: &Exhibit, system: System) -> Result<ExitCode, RunError> {
 
 /// Runs many seeds, and prints each that fails.
 fn hunt(scenario: &str, system: System, seeds: Seeds) -> Result<ExitCode, Box<dyn Error>> {
-    let scenario = scenario::load(scenario)?;
+    let scenario = scenario::load(scenario)?.prefer_fast();
     let pool = Pool { jobs: jobs(), watchdog: Duration::from_secs(120) };
     let job = move |seed| run(&scenario, system, seed, &Options::default()).map(|run| run.outcome);
     let mut red = Vec::new();

@@ -237,3 +237,37 @@ fn what_arrives_where_no_process_is_and_what_never_arrives_is_accounted_for() {
     assert!(link.settle(0).is_empty());
     assert_eq!(link.settle(1), [nobody(3)], "of segments there is no end");
 }
+
+#[test]
+fn only_the_external_network_drops_an_external_frame_in_a_partition() {
+    let mut link = link();
+    assert!(link.changed(0, CUT).is_empty());
+    for frame in [1, 2] {
+        assert!(link.send(0, frame, Policy::External(FLOW), &NONE, 0).is_empty());
+    }
+    let (first, second) = (link.hand_off(0, 0).unwrap(), link.hand_off(0, 0).unwrap());
+    assert_eq!((first.1, second.1, link.next_arrival_ns(End::Receiver)), (1, 2, None));
+    // The network delivers the first although the link is cut. The receiver gets what the network carried.
+    link.receive(first.0, |frame| *frame = 7);
+    assert_eq!(link.arrive(LATENCY * MS - 1, End::Receiver), None);
+    assert_eq!(link.arrive(LATENCY * MS, End::Receiver), Some(7));
+    assert!(link.expire(LATENCY * MS).is_empty(), "the second may still come");
+    assert!(link.changed(LATENCY * MS + 1, OPEN).is_empty());
+    assert_eq!(link.expire(LATENCY * MS + 1), [Effect::Lost(2, DropReason::Cut)]);
+    let after = link.send(20 * MS, 3, Policy::External(FLOW), &NONE, 0);
+    assert_eq!(after, [Effect::Lost(3, DropReason::Connection)], "the loss has broken the connection");
+}
+
+#[test]
+fn an_external_frame_waits_for_its_extra_delay_and_never_reaches_a_restarted_process() {
+    let mut link = link();
+    link.changed(0, SLOW);
+    link.send(0, 1, Policy::External(FLOW), &NONE, 3 * MS);
+    link.send(MS, 2, Policy::External(FLOW), &NONE, 3 * MS);
+    assert_eq!(link.hand_off(0, 10 * MS - 1), None);
+    let (number, _) = link.hand_off(10 * MS, 10 * MS).unwrap();
+    assert_eq!(link.sender_died(), [Effect::Lost(2, DropReason::Crash)], "the first is in flight");
+    assert_eq!(link.receiver_died(), [Effect::Lost(1, DropReason::Crash)]);
+    link.receive(number, |_| panic!("it was addressed to the process that crashed"));
+    assert_eq!(link.next_arrival_ns(End::Receiver), None);
+}

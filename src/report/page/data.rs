@@ -16,7 +16,7 @@ use crate::kv::{Op, Response};
 use crate::report::comparison;
 use crate::report::lives::Lives;
 use crate::report::words::words;
-use crate::run::compare::{is_safety, unmet};
+use crate::run::compare::unmet;
 use crate::run::operations::lives;
 use crate::run::{Comparison, Difference, Plan, Run};
 use crate::scenario::Scenario;
@@ -131,7 +131,7 @@ fn system(run: &Run) -> Value {
         "outcome": run.outcome,
         "because": run.scenario.expect.get(&run.outcome.system).map(|expected| &expected.because),
         "as_expected": unmet(&run.scenario, &run.outcome).is_empty(),
-        "safety_checks": run.outcome.violations.iter().map(|found| is_safety(found.check)).collect::<Vec<_>>(),
+        "safety_checks": run.outcome.violations.iter().map(|found| found.check.is_safety()).collect::<Vec<_>>(),
         "names": run.trace.names,
         "nodes": run.trace.nodes,
         "resolved": resolved.collect::<Vec<_>>(),

@@ -297,7 +297,7 @@ function firstsOf({ comparison }) {
 /** The first operations that ended differently, with a way to them. */
 function setUpDifferences(page, runs, choose) {
   const place = document.getElementById("differences");
-  const named = [["First served by one only", page.comparison?.availability], ["First served wrongly", page.comparison?.safety]];
+  const named = [["First availability difference", page.comparison?.availability], ["First safety difference", page.comparison?.safety]];
   place.replaceChildren(...named.filter(([, found]) => found).map(([name, { operation, sentence }]) =>
     element("p", {}, element("button", { type: "button", class: "link", onclick: () => choose(runs[0].byId.get(operation)) }, name), `: ${sentence}.`)));
 }

@@ -5,7 +5,7 @@ use super::escaped;
 use crate::check::Violation;
 use crate::report::comparison::certificates;
 use crate::report::style::{count, seconds};
-use crate::run::compare::{is_safety, unmet};
+use crate::run::compare::unmet;
 use crate::run::{Comparison, Outcome, Run, Verdict};
 use std::cmp::Reverse;
 
@@ -84,7 +84,7 @@ fn is_spoken_of(run: &Run) -> bool {
 
 /// The most telling violation.
 fn strongest(outcome: &Outcome) -> Option<&Violation> {
-    outcome.violations.iter().min_by_key(|found| (!is_safety(found.check), Reverse(found.check)))
+    outcome.violations.iter().min_by_key(|found| (!found.check.is_safety(), Reverse(found.check)))
 }
 
 /// Every certificate but the one already told.

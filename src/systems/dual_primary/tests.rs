@@ -66,6 +66,7 @@ impl World {
             recovery_ms: LIVENESS_ELECTIONS * timing.election_max_ms,
         };
         let world = sim::World {
+            simulator: sim::Simulator::Turmoil,
             seed,
             tick_ms: 4,
             duration_ms: self.duration_ms,

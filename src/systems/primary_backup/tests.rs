@@ -6,7 +6,6 @@ use crate::fault::generate::Nemesis;
 use crate::fault::kinds::{DiskErrors, Isolate, PowerLoss};
 use crate::fault::model::{Chaos, Fault, FaultKind, Target};
 use crate::rng::seeds::Seeds;
-use crate::run::compare::is_safety;
 use crate::run::{Options, Run, Subject, Verdict, deployment, plan, run_subject};
 use crate::scenario::{Scenario, load};
 use crate::systems::Cluster;
@@ -56,7 +55,7 @@ fn run(scenario: &Scenario, policy: Policy, seed: u64) -> Run {
 }
 
 fn is_safe(run: &Run) -> bool {
-    !run.outcome.violations.iter().any(|violation| is_safety(violation.check))
+    !run.outcome.violations.iter().any(|violation| violation.check.is_safety())
 }
 
 /// No check fails, and every client is served again.

@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn only_with_a_standby_does_a_receipt_come_to_nothing() {
-        let scenario = find("seat-14c").unwrap();
+        let scenario = find("seat-14c").unwrap().prefer_fast();
         let books = |system| Books::of(&run(&scenario, system, 0, &Options::default()).unwrap());
         let lost = |books: &Books| {
             let seats = (0..).zip(&books.list);

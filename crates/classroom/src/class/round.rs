@@ -92,7 +92,7 @@ impl Round {
     /// # Errors
     /// If a side has none.
     pub fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, String> {
-        let mut scenario = find("seat-14c").expect("it is embedded");
+        let mut scenario = find("seat-14c").expect("it is embedded").prefer_fast();
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
         for (side, site) in scenario.sites.iter_mut().enumerate() {

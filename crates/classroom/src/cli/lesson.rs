@@ -292,14 +292,14 @@ fn story(name: &str) -> Result<StoryFile, Failure> {
 /// What happens as a page. A story about systems of the testbed has a scenario of its name: the page shows their runs.
 fn page_of(name: &str, story: &StoryFile, compared: &Comparison) -> Result<String, Failure> {
     let seed = compared.seed;
-    let Some(scenario) = scenario::find(name) else {
+    let Some(scenario) = scenario::find(name).map(scenario::Scenario::prefer_fast) else {
         let command = format!("cargo classroom lesson {} --seed {seed} --reveal", portable(name));
         return Ok(page::page(story, compared, &command));
     };
     let mut systems = System::all();
     systems.retain(|system| scenario.expect.contains_key(system.name()));
     let runs = run::compare(&scenario, &systems, seed, &Options::default())?;
-    Ok(run_page(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed}")))
+    Ok(run_page(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))
 }
 
 /// How one answer was judged, and why; of a question that was not answered, what is right.

@@ -246,7 +246,8 @@ fn ran(
     let file = format!("{}.toml", scenario.name);
     // A built-in scenario needs no file.
     let subject = if setting.is_changed() { file.as_str() } else { scenario.name.as_str() };
-    let command = format!("schism compare {subject} --seed {seed} --systems {}", names.join(","));
+    let command =
+        format!("schism compare {subject} --seed {seed} --sim {} --systems {}", scenario.simulator(), names.join(","));
     let answer = Ran {
         target: target(),
         outcomes: compared.runs.iter().map(|run| &run.outcome).collect(),
@@ -320,7 +321,10 @@ mod tests {
             assert_eq!(outcome["digest"], json!(run.outcome.digest), "{}", run.outcome.system);
         }
         assert!(ran["html"].as_str().unwrap().starts_with("<!doctype html>"));
-        assert_eq!(ran["command"], "schism compare split-brain-changed.toml --seed 7 --systems raft,dual-primary");
+        assert_eq!(
+            ran["command"],
+            "schism compare split-brain-changed.toml --seed 7 --sim fast --systems raft,dual-primary"
+        );
     }
 
     #[test]

@@ -23,7 +23,7 @@ function said(args, kind) {
 const both = {
   async scenario(name) {
     const { outcomes } = await ask({ ask: "run", setting: { scenario: name, seed: SEED }, systems: SYSTEMS });
-    const compared = said(["compare", name, "--systems", SYSTEMS.join()], "outcome");
+    const compared = said(["compare", name, "--sim", "fast", "--systems", SYSTEMS.join()], "outcome");
     return compared.map(({ system, digest }, index) => [`${name} under ${system}`, outcomes[index].digest, digest]);
   },
   async lesson(name) {

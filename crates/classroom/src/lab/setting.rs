@@ -124,7 +124,7 @@ impl Setting {
     /// # Errors
     /// If there is no such scenario, it makes no sense, or it is too large, in words for people.
     pub fn scenario(&self) -> Result<Scenario, String> {
-        let mut scenario = match (&self.scenario, &self.toml) {
+        let scenario = match (&self.scenario, &self.toml) {
             // By name only: a path here would let a browser read this machine's files.
             (Some(name), None) => scenario::find(name).ok_or_else(|| {
                 let all: Vec<&str> = scenario::embedded().iter().map(|(name, _)| *name).collect();
@@ -133,6 +133,7 @@ impl Setting {
             (None, Some(text)) => Scenario::parse(PAGE, text).map_err(|error| error.plain())?,
             _ => return Err("give the name of a scenario, or the text of one".into()),
         };
+        let mut scenario = scenario.prefer_fast();
         if self.is_edited() {
             self.change(&mut scenario)?;
             scenario.check().map_err(|error| error.plain())?;

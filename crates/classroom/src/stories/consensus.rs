@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 /// The embedded scenario of this name.
 pub fn scenario(name: &str) -> Scenario {
-    find(name).expect("a story's scenario is embedded")
+    find(name).expect("a story's scenario is embedded").prefer_fast()
 }
 
 /// A site with nodes and clients.

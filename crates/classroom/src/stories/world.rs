@@ -99,6 +99,7 @@ impl World {
         let topology =
             Topology { names: names.collect(), nodes: hosts, sites: self.hosts.iter().enumerate().map(site).collect() };
         let world = sim::World {
+            simulator: sim::Simulator::Fast,
             seed: self.seed,
             tick_ms,
             duration_ms: self.duration_ms,

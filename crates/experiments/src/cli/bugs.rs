@@ -112,7 +112,7 @@ impl Bugs {
                 missing.display()
             )));
         }
-        let scenario = scenario::load(SCENARIO).map_err(Failure::from)?;
+        let scenario = scenario::load(SCENARIO).map_err(Failure::from)?.prefer_fast();
         let pool = Pool { jobs: self.jobs.count(), watchdog: Duration::from_secs(self.watchdog) };
         let terms = Terms { starts: self.starts, budget: self.budget, pool };
         if !terminal.json {

@@ -173,7 +173,7 @@ impl Hunt {
         let [argument] = &self.scenarios[..] else {
             return Err(Failure::Usage("--exhaustive takes one scenario".into()));
         };
-        let scenario = load(argument)?;
+        let scenario = load(argument)?.prefer_fast();
         let trial = Trial {
             system: self.which.or_that_of(&scenario)?,
             seed: self.seed.or_that_of(&scenario),
@@ -191,7 +191,11 @@ impl Hunt {
 
     /// What to start from, and the system.
     fn subject(&self) -> Result<(Vec<Scenario>, System), Failure> {
-        let scenarios = self.scenarios.iter().map(|name| load(name)).collect::<Result<Vec<Scenario>, Failure>>()?;
+        let scenarios = self
+            .scenarios
+            .iter()
+            .map(|name| load(name).map(Scenario::prefer_fast))
+            .collect::<Result<Vec<Scenario>, Failure>>()?;
         if let Some(first) = scenarios.first() {
             let system = self.which.or_that_of(first)?;
             if let Some(other) = scenarios.iter().find(|other| other.subject != first.subject) {

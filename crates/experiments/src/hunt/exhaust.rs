@@ -443,7 +443,7 @@ mod tests {
     use std::time::Duration;
 
     fn small(system: System) -> Small {
-        Small::of(&load("every-fault").unwrap(), system, (3, 2), 1, Options::default()).unwrap()
+        Small::of(&load("every-fault").unwrap().prefer_fast(), system, (3, 2), 1, Options::default()).unwrap()
     }
 
     #[test]

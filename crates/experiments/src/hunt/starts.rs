@@ -97,7 +97,7 @@ fn around(scenario: &Scenario) -> Nemesis {
 pub fn scenarios_for(system: System) -> Vec<Scenario> {
     let promised = system.promises_as();
     let holds = |scenario: &Scenario| scenario.expect.get(promised).is_some_and(|found| found.safety == Safety::Holds);
-    let mut scenarios: Vec<Scenario> = catalogue().into_iter().filter(holds).collect();
+    let mut scenarios: Vec<Scenario> = catalogue().into_iter().filter(holds).map(Scenario::prefer_fast).collect();
     scenarios.sort_by_key(|scenario| scenario.nemesis.is_none());
     scenarios
 }

@@ -9,7 +9,7 @@ use schism::scenario::load;
 use std::time::Duration;
 
 fn scenario() -> Scenario {
-    let mut scenario = load("every-fault").unwrap();
+    let mut scenario = load("every-fault").unwrap().prefer_fast();
     scenario.timing.duration_ms = 4000;
     scenario.workload.operations = 60;
     let nemesis = scenario.nemesis.as_mut().unwrap();
@@ -66,7 +66,7 @@ fn what_is_found_is_a_recorded_run() {
 
 #[test]
 fn changed_schedules_are_sound_and_fair() {
-    let base = load("swarm").unwrap();
+    let base = load("swarm").unwrap().prefer_fast();
     let terms = Terms {
         scenarios: vec![base.clone()],
         system: System::RAFT,
@@ -98,7 +98,7 @@ fn changed_schedules_are_sound_and_fair() {
 #[test]
 fn what_is_stored_is_put_to_the_test_by_disks_and_what_is_said_by_links() {
     let suited = |kinds: &[&str], moment| {
-        let mut scenario = load("every-fault").unwrap();
+        let mut scenario = load("every-fault").unwrap().prefer_fast();
         scenario.nemesis.as_mut().unwrap().kinds = kinds.iter().map(|kind| (*kind).to_owned()).collect();
         let terms = Terms {
             scenarios: vec![scenario.clone()],
@@ -119,7 +119,7 @@ fn what_is_stored_is_put_to_the_test_by_disks_and_what_is_said_by_links() {
 
 #[test]
 fn a_recorded_run_is_refused() {
-    let recorded = load("every-fault").unwrap().materialised("raft", 1);
+    let recorded = load("every-fault").unwrap().prefer_fast().materialised("raft", 1);
     let terms =
         Terms { scenarios: vec![recorded], system: System::RAFT, seed: 1, options: Options::default(), random: false };
     assert_eq!(Search::new(terms).err(), Some(IsRecorded("every-fault".to_owned())));
@@ -174,7 +174,7 @@ fn what_scenarios_write_down_can_be_changed() {
 #[test]
 fn clocks_drift_only_where_the_scenarios_own_do() {
     for (name, drifts) in [("clock-set-back", false), ("clock-drift", true)] {
-        let scenario = load(name).unwrap();
+        let scenario = load(name).unwrap().prefer_fast();
         let start = starts::Start::new(scenario.clone());
         let (topology, parent) = (scenario.topology(), scenario.materialised("lease", 1));
         let mut draw = Draw::named("test", &topology, &start.mutator.nemesis.ranges, 3);
@@ -225,7 +225,7 @@ fn what_cannot_act_is_left_out() {
     use schism::fault::model::{Fault, Target};
     let named = |name: &str| Target(name.to_owned());
     let fault = |at_ms, kind| Fault { at_ms, for_ms: Some(500), kind, when: None };
-    let mut scenario = load("split-brain").unwrap();
+    let mut scenario = load("split-brain").unwrap().prefer_fast();
     scenario.workload.operations = 200;
     scenario.faults = vec![
         fault(2000, Membership { voters: ["n1", "n2", "n3"].map(named).to_vec() }.into()),
@@ -258,7 +258,7 @@ fn what_cannot_act_is_left_out() {
 /// A search need not find out what a system says of itself.
 #[test]
 fn a_search_begins_with_faults_that_can_act() {
-    let scenarios = vec![load("registers").unwrap()];
+    let scenarios = vec![load("registers").unwrap().prefer_fast()];
     let terms = Terms { scenarios, system: System::QUORUM, seed: 3, options: Options::default(), random: false };
     let on_leaders = |terms| {
         let first = Search::new(terms).unwrap().candidate(0).scenario;
@@ -267,8 +267,12 @@ fn a_search_begins_with_faults_that_can_act() {
         schedule.iter().filter(|fault| fault.kind.names(TargetRole::Leader)).count()
     };
     assert_eq!(on_leaders(terms.clone()), 0);
-    let open = Terms { scenarios: vec![load("chaos").unwrap()], system: System::RAFT, ..terms.clone() };
-    assert_eq!(Search::new(open).unwrap().starts[0].scenario, load("chaos").unwrap(), "raft has everything");
+    let open = Terms { scenarios: vec![load("chaos").unwrap().prefer_fast()], system: System::RAFT, ..terms.clone() };
+    assert_eq!(
+        Search::new(open).unwrap().starts[0].scenario,
+        load("chaos").unwrap().prefer_fast(),
+        "raft has everything"
+    );
     assert!(on_leaders(Terms { random: true, ..terms }) > 0, "random seeds are those of a sweep");
 }
 

@@ -2,7 +2,6 @@
 
 use schism::check::CheckName;
 use schism::kv::{Op, Response, Tag};
-use schism::run::compare::is_safety;
 use schism::run::{Run, System, Verdict};
 use schism::scenario::{Safety, Scenario};
 use schism::trace::{HostId, Trace, What};
@@ -89,7 +88,7 @@ impl Finding {
             () if written_in_vain(run, CheckName::SplitBrain) => Some(Finding::Forks),
             () if written_in_vain(run, CheckName::LostWrite) || swapped_twice(run) => Some(Finding::Loses),
             () if outcome.linearizable == Some(false) => Some(Finding::Stale),
-            () if outcome.violations.iter().any(|violation| is_safety(violation.check)) => Some(Finding::Breaks),
+            () if outcome.violations.iter().any(|violation| violation.check.is_safety()) => Some(Finding::Breaks),
             () if outcome.verdict == Verdict::Violation => Some(Finding::Stuck),
             () => None,
         }

@@ -61,7 +61,7 @@ impl Column {
     fn scenario(&self, folder: &Path) -> Result<Scenario, String> {
         let file = folder.join(&self.name);
         let name = if file.is_file() { file.display().to_string() } else { self.name.clone() };
-        let mut scenario = scenario::load(&name).map_err(|error| error.plain())?;
+        let mut scenario = scenario::load(&name).map_err(|error| error.plain())?.prefer_fast();
         if self.plain_writes {
             let workload = &mut scenario.workload;
             workload.put += std::mem::take(&mut workload.cas);

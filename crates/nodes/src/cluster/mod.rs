@@ -138,6 +138,10 @@ impl Shared {
 }
 
 impl Cluster for NodesCluster {
+    fn runs_on_turmoil(&self) -> bool {
+        false
+    }
+
     fn process(&self, host: Host) -> Process {
         // Now, so that the processes of all nodes start side by side.
         let (cluster, program) = (self.shared.clone(), self.shared.program);

@@ -1,5 +1,5 @@
-//! The hosts of the testbed's own systems. They share a runtime, and so its clock, which jumps from one event to the next: an idle
-//! minute costs nothing.
+//! The `fast` simulator. All hosts share a runtime, and so its clock, which jumps from one event to the next: an idle minute costs
+//! nothing. turmoil supplies only that seeded runtime; [`crate::host::link`] delivers the messages.
 //!
 //! Each host has a seat with a `LocalSet`, with which all tasks of its process die. That holds for tasks that were started with
 //! `Host::spawn`; one of `tokio::spawn` would outlive its node. At each instant the world acts first (faults, and whatever else comes

@@ -1,0 +1,135 @@
+//! The central result: under generated partitions, reordering, loss and crashes, Raft never split-brains, and dual-primary does.
+//!
+//! Every case runs a five-node cluster and its clients on turmoil's network.
+//!
+//! ```text
+//! cargo test --test split_brain
+//! PROPTEST_CASES=1000 PROPTEST_RNG_SEED=1 cargo test --test split_brain
+//! ```
+//!
+//! A failing case is shrunk, persisted in `tests/split_brain.proptest-regressions`, and printed with its replay command.
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::test_runner::{RngSeed, TestError, TestRunner};
+use schism::check::CheckName;
+use schism::fault::model::{Chaos, Fault, FaultKind};
+use schism::run::{Options, Outcome, Run, Simulator, System};
+use schism::scenario::{self, Scenario, Situation};
+use schism::strategy::{assume_conclusive, config, failure};
+use schism::strategy::{crash, leader_isolation, loss, one_way_partition, partition, reordering, site_partition};
+use std::cell::RefCell;
+use std::path::Path;
+
+/// The cluster of the `split-brain` scenario: two nodes in the west, where the first leader is, and three in the east.
+fn cluster() -> Scenario {
+    let mut scenario = scenario::load("split-brain").unwrap();
+    scenario.faults.clear();
+    scenario.expect.clear();
+    (scenario.timing.duration_ms, scenario.timing.tick_ms, scenario.latency.local_ms) = (12_000, 2, 2);
+    scenario.workload.operations = 600;
+    scenario
+}
+
+/// A partition between the sites that lasts long enough for a takeover, and for clients to write on both sides.
+fn long_partition() -> impl Strategy<Value = Fault> {
+    let min_ms = 3 * cluster().takeover_ms();
+    site_partition(&cluster()).prop_map(move |fault| Fault { for_ms: fault.for_ms.max(Some(min_ms)), ..fault })
+}
+
+/// One to five faults, which may overlap. proptest shrinks towards fewer faults, and towards the kinds that are listed first.
+fn schedule() -> impl Strategy<Value = Vec<Fault>> {
+    let cluster = cluster();
+    let fault = prop_oneof![
+        long_partition(),
+        partition(&cluster),
+        one_way_partition(&cluster),
+        leader_isolation(&cluster),
+        reordering(&cluster),
+        loss(&cluster),
+        crash(&cluster),
+    ];
+    vec(fault, 1..=5)
+}
+
+/// Runs a system under a schedule. In addition, a few messages are lost and reordered throughout.
+fn run(system: System, faults: &[Fault], seed: u64) -> Run {
+    let messages = Chaos { loss_ppm: 2_000, reorder_ppm: 10_000, reorder_ms: 30, ..Chaos::NONE };
+    let scenario = Scenario { faults: faults.to_vec(), messages, ..cluster() };
+    let run = schism::run::run(&scenario, system, seed, &Options::default()).unwrap();
+    assert_eq!(run.outcome.sim, Some(Simulator::Turmoil));
+    run
+}
+
+/// Fails the case, and records its run for `schism replay`.
+fn fail(property: &str, run: &Run, message: &str) -> Result<(), TestCaseError> {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{property}.toml"));
+    Err(failure(run, message, &path))
+}
+
+/// Safety: no split-brain, no lost write, a linearizable history, and all invariants of the Raft paper's Figure 3.
+#[test]
+fn raft_never_split_brains() {
+    let outcomes = RefCell::new(Vec::new());
+    proptest!(config(40), |(faults in schedule(), seed: u64)| {
+        let raft = run(System::RAFT, &faults, seed);
+        if let Some(violation) = raft.outcome.safety_violations().next() {
+            return fail("raft_never_split_brains", &raft, &violation.certificate.sentence);
+        }
+        prop_assert_eq!(raft.outcome.two_writers_s, 0.0);
+        assume_conclusive(&raft)?;
+        outcomes.borrow_mut().push(raft.outcome);
+    });
+
+    // The property would also hold if the faults had no effect.
+    let assert_occurred = |what: &str, count: fn(&Outcome) -> u64| {
+        assert!(outcomes.borrow().iter().any(|outcome| count(outcome) > 0), "no case {what}: raise PROPTEST_CASES");
+    };
+    assert_occurred("dropped a message", |outcome| outcome.counters.messages_dropped);
+    assert_occurred("reordered a message", |outcome| outcome.counters.messages_reordered);
+    assert_occurred("isolated a leader", |outcome| outcome.situations[&Situation::TwoLeadersAtOnce]);
+    assert_occurred("changed leaders", |outcome| outcome.leader_changes);
+}
+
+proptest! {
+    #![proptest_config(config(16))]
+
+    /// Liveness: once the faults have ended, every client is served and the replicas converge, within ten election timeouts.
+    #[test]
+    fn raft_recovers_when_the_faults_end(faults in schedule(), seed: u64) {
+        let raft = run(System::RAFT, &faults, seed);
+        if let Some(violation) = raft.outcome.liveness_violations().next() {
+            return fail("raft_recovers_when_the_faults_end", &raft, &violation.certificate.sentence);
+        }
+        assume_conclusive(&raft)?;
+    }
+
+    /// The contrast: both systems get the same partition, the same requests and the same seed.
+    #[test]
+    fn dual_primary_split_brains_where_raft_does_not(partition in long_partition(), seed: u64) {
+        let faults = [partition];
+        let dual_primary = run(System::DUAL_PRIMARY, &faults, seed);
+        if !dual_primary.outcome.violates(CheckName::SplitBrain) {
+            return fail("dual_primary_split_brains", &dual_primary, "dual-primary did not split-brain");
+        }
+        let raft = run(System::RAFT, &faults, seed);
+        if let Some(violation) = raft.outcome.safety_violations().next() {
+            return fail("dual_primary_split_brains", &raft, &violation.certificate.sentence);
+        }
+        assume_conclusive(&raft)?;
+    }
+}
+
+/// The search that finds nothing in Raft finds a split-brain in dual-primary, and shrinks it to its cause.
+#[test]
+fn proptest_shrinks_a_dual_primary_split_brain_to_one_partition() {
+    // The failure is expected, so it is not persisted. Shrinking is greedy and can end in a local minimum, so the seed is fixed.
+    let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..config(0) };
+    let mut runner = TestRunner::new(config);
+    let result = runner.run(&(schedule(), any::<u64>().no_shrink()), |(faults, seed)| {
+        prop_assert!(!run(System::DUAL_PRIMARY, &faults, seed).outcome.violates(CheckName::SplitBrain));
+        Ok(())
+    });
+    let Err(TestError::Fail(_, (minimal, _))) = result else { panic!("dual-primary never split-brained: {result:?}") };
+    assert!(matches!(minimal[..], [Fault { kind: FaultKind::Partition(_), .. }]), "shrunk only to {minimal:#?}");
+}
