@@ -7,7 +7,7 @@ use schism::host::task::Process;
 use schism::host::transport::Incoming;
 use schism::run::plan;
 use schism::scenario::Scenario;
-use schism::sim::simulate;
+use schism::sim::{Simulator, simulate};
 use schism::trace::{HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -31,10 +31,10 @@ const UNTIL_MS: u64 = 4000;
 type Arrivals = Arc<Mutex<BTreeMap<(usize, u8), Vec<u64>>>>;
 
 /// `n2` sends to `n1`; the others are there for faults that need more hosts.
-async fn process(host: Host, arrivals: Arrivals) {
+async fn process(host: Host, arrivals: Arrivals, simulator: Simulator) {
     match host.id() {
         HostId(1) => receive(host, arrivals).await,
-        HostId(2) => send(host).await,
+        HostId(2) => send(host, simulator).await,
         _ => {}
     }
     std::future::pending().await
@@ -69,7 +69,8 @@ async fn receive(host: Host, arrivals: Arrivals) {
     }
 }
 
-async fn send(host: Host) {
+/// turmoil carries only frames.
+async fn send(host: Host, simulator: Simulator) {
     host.sleep(Duration::from_millis(100)).await;
     let mut stream = host.connect("n1", 80).await.unwrap();
     let socket = host.datagrams(None).unwrap();
@@ -82,15 +83,17 @@ async fn send(host: Host) {
             let deadline = Duration::from_millis(2 * LATENCY_MS + 80);
             let _ = transport.call(HostId(1), MessageKind::Other, vec![number], deadline, None).await;
         });
-        stream.write_all(&[number]).await.unwrap();
-        socket.send(&[number], (HostId(1), 53));
+        if simulator == Simulator::Fast {
+            stream.write_all(&[number]).await.unwrap();
+            socket.send(&[number], (HostId(1), 53));
+        }
     }
     // The end of the stream is not part of the test.
     std::mem::forget(stream);
 }
 
 /// How the messages of each kind fared that were sent while the fault was active.
-fn fare(fault: &str) -> [String; 3] {
+fn fare(fault: &str, simulator: Simulator) -> Vec<String> {
     let text = format!(
         r#"
 version = 1
@@ -108,10 +111,11 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
     let arrivals = Arrivals::default();
     let scenario = Scenario::parse("links", &text).unwrap_or_else(|error| panic!("{fault}: {error:?}"));
     let noted = arrivals.clone();
-    let pair = move |host: Host| -> Process { Box::pin(process(host, noted.clone())) };
-    simulate(&plan(&scenario, 3).world, &Rc::new(pair)).unwrap();
+    let pair = move |host: Host| -> Process { Box::pin(process(host, noted.clone(), simulator)) };
+    simulate(&plan(&scenario.with_simulator(simulator), 3).world, &Rc::new(pair)).unwrap();
     let arrivals = arrivals.lock().unwrap().clone();
-    [FRAME, SEGMENT, DATAGRAM].map(|kind| {
+    let kinds = if simulator == Simulator::Fast { &[FRAME, SEGMENT, DATAGRAM][..] } else { &[FRAME] };
+    let fare_of = |&kind: &usize| {
         let mut fared = BTreeSet::new();
         for number in 0..(UNTIL_MS / EVERY_MS) as u8 {
             let sent_ms = u64::from(number) * EVERY_MS;
@@ -132,7 +136,8 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
             }
         }
         fared.into_iter().collect::<Vec<_>>().join(", ")
-    })
+    };
+    kinds.iter().map(fare_of).collect()
 }
 
 /// Each kind of fault, and how frames, segments and datagrams fare under it.
@@ -161,9 +166,11 @@ const TABLE: [(&str, [&str; 3]); 13] = [
 fn each_kind_of_fault_has_its_effect_on_each_kind_of_message() {
     let mut wrong = Vec::new();
     for (fault, expected) in TABLE {
-        let fared = fare(fault);
-        if fared != expected {
-            wrong.push(format!("{fault}: {fared:?}, not {expected:?}"));
+        for simulator in [Simulator::Turmoil, Simulator::Fast] {
+            let fared = fare(fault, simulator);
+            if fared != expected[..fared.len()] {
+                wrong.push(format!("{fault} on {simulator}: {fared:?}, not {expected:?}"));
+            }
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -172,4 +179,18 @@ fn each_kind_of_fault_has_its_effect_on_each_kind_of_message() {
         let is_of_links = matches!(sort.family, Family::Cut | Family::Delay | Family::Messages);
         assert_eq!(covered(sort.name), is_of_links, "{} needs a row, or is no fault of links", sort.name);
     }
+}
+
+#[test]
+fn a_message_that_would_bypass_turmoil_is_an_error() {
+    let sender = |host: Host| -> Process {
+        Box::pin(async move {
+            if host.id() == HostId(1) {
+                host.datagrams(None).unwrap().send(&[1], (HostId(2), 53));
+            }
+        })
+    };
+    let scenario = schism::scenario::load("seat-14c").unwrap();
+    let (evidence, ()) = simulate(&plan(&scenario, 3).world, &Rc::new(sender)).unwrap();
+    assert!(evidence.panics[0].said.contains("turmoil carries only"), "{:?}", evidence.panics);
 }

@@ -11,6 +11,7 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestError, TestRunner};
 use schism::check::CheckName;
 use schism::fault::model::{Chaos, Fault, FaultKind};
@@ -123,13 +124,20 @@ proptest! {
 /// The search that finds nothing in Raft finds a split-brain in dual-primary, and shrinks it to its cause.
 #[test]
 fn proptest_shrinks_a_dual_primary_split_brain_to_one_partition() {
-    // The failure is expected, so it is not persisted. Shrinking is greedy and can end in a local minimum, so the seed is fixed.
+    let (faults, seed) = minimal_split_brain((schedule(), any::<u64>().no_shrink()));
+    // proptest tries to delete faults only before it simplifies the remaining ones, which can make one of them redundant.
+    let (faults, _) = minimal_split_brain((subsequence(faults.clone(), 1..=faults.len()), Just(seed)));
+    assert!(matches!(faults[..], [Fault { kind: FaultKind::Partition(_), .. }]), "shrunk only to {faults:#?}");
+}
+
+/// Searches for a case in which dual-primary split-brains, and shrinks it.
+fn minimal_split_brain(cases: impl Strategy<Value = (Vec<Fault>, u64)>) -> (Vec<Fault>, u64) {
+    // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the seed is fixed.
     let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..config(0) };
-    let mut runner = TestRunner::new(config);
-    let result = runner.run(&(schedule(), any::<u64>().no_shrink()), |(faults, seed)| {
+    let result = TestRunner::new(config).run(&cases, |(faults, seed)| {
         prop_assert!(!run(System::DUAL_PRIMARY, &faults, seed).outcome.violates(CheckName::SplitBrain));
         Ok(())
     });
-    let Err(TestError::Fail(_, (minimal, _))) = result else { panic!("dual-primary never split-brained: {result:?}") };
-    assert!(matches!(minimal[..], [Fault { kind: FaultKind::Partition(_), .. }]), "shrunk only to {minimal:#?}");
+    let Err(TestError::Fail(_, minimal)) = result else { panic!("dual-primary never split-brained: {result:?}") };
+    minimal
 }

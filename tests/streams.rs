@@ -42,7 +42,8 @@ workload = {{ operations = 1, start_ms = 100 }}
 {faults}
 "#
     );
-    Scenario::parse("two", &text).unwrap()
+    // turmoil does not carry streams.
+    Scenario::parse("two", &text).unwrap().prefer_fast()
 }
 
 fn observe(faults: &str, server: Program, client: Program) -> Vec<(u64, String)> {

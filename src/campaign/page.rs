@@ -195,9 +195,9 @@ impl Campaign<'_> {
 
 fn tiles(summary: &Summary, html: &mut String) {
     let harness = summary.faults_of_the_harness();
-    let verdicts = summary.verdicts().map(|(label, seeds, tolerated)| {
-        (seeds, label, if seeds <= tolerated || label == "inconclusive" { "warn" } else { "bad" })
-    });
+    let verdicts = summary
+        .verdicts()
+        .map(|(label, seeds, tolerated)| (seeds, label, if seeds <= tolerated { "warn" } else { "bad" }));
     let others = [(harness, "faults of the harness", "bad"), (summary.not_run, "did not run", "warn")];
     let tiles = [(summary.seeds, "seeds", "")].into_iter().chain(verdicts).chain(others);
     html.push_str("<ul class=\"tiles\">\n");

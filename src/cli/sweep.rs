@@ -201,13 +201,14 @@ impl Sweep {
     }
 
     fn header(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Header {
+        let expected = scenario.expect.get(system.name()).or_else(|| scenario.expect.get(system.promises_as()));
         Header {
             scenario: scenario.name.clone(),
             scenario_digest: digest::of(&scenario.to_toml()),
             argument: self.subject.scenario.clone(),
             system: system.name().into(),
             sim: scenario.simulator(),
-            tolerate: scenario.expect.get(system.promises_as()).and_then(|expected| expected.tolerate.clone()),
+            tolerate: expected.and_then(|expected| expected.tolerate.clone()),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.subject.options().budget.steps,

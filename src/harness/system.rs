@@ -65,6 +65,10 @@ impl Cluster for Noted {
         self.of.may_repeat(operation)
     }
 
+    fn runs_on_turmoil(&self) -> bool {
+        self.of.runs_on_turmoil()
+    }
+
     fn pace(&self) -> bool {
         self.of.pace()
     }

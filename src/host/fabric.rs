@@ -292,7 +292,14 @@ impl Fabric {
     }
 
     /// Puts a message that was sent on its link.
+    ///
+    /// # Panics
+    /// On turmoil, if it is not a request or a reply: it would bypass turmoil's network.
     pub fn carry(&self, sent: Sent, policy: Policy, body: Arc<dyn Body>) {
+        assert!(
+            !self.has_external_network || matches!(policy, Policy::External(_)),
+            "turmoil carries only the calls of `Host::transport`: use `--sim fast`, or return false from `Cluster::runs_on_turmoil`"
+        );
         self.carrier.carry(sent, policy, body);
     }
 

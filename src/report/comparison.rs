@@ -115,9 +115,11 @@ fn summary(runs: &[Run], style: Style) -> Vec<String> {
         sites if sites.len() > MAX_SITE_ROWS => add("availability", &|run| share(run.outcome.served(during))),
         sites => {
             for site in sites {
-                // A long name is shortened, so that the columns stay aligned.
-                let label = format!("availability, {} ({})", site.name, count(site.nodes.into(), "node"));
-                add(&format!("{label:.*}", LABEL - 1), &|run| availability(&run.outcome, &site.name, during));
+                let mut label = format!("availability, {} ({})", site.name, count(site.nodes.into(), "node"));
+                if label.len() >= LABEL {
+                    label = format!("availability, {:.15}", site.name);
+                }
+                add(&label, &|run| availability(&run.outcome, &site.name, during));
             }
         }
     }

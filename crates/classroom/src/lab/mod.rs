@@ -338,7 +338,7 @@ mod tests {
         let of = |fault: usize, what: &str| plan["faults"][fault][what].clone();
         assert_eq!(of(0, "links"), json!([["n1", "n5"], ["n2", "n5"], ["n3", "n5"], ["n4", "n5"]]));
         assert_eq!((of(0, "nodes"), of(1, "links")), (json!([]), json!([])));
-        assert_eq!(of(1, "nodes"), json!(["n4", "n5"]));
+        assert_eq!(of(1, "nodes"), json!(["n1", "n2"]));
         assert_eq!((of(2, "nodes"), of(2, "links")), (json!([]), json!([])), "who leads is not known yet");
     }
 

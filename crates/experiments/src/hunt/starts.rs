@@ -38,6 +38,8 @@ impl Start {
     /// that every system can take.
     pub fn new(scenario: Scenario) -> Start {
         let nemesis = scenario.nemesis.clone().unwrap_or_else(|| around(&scenario));
+        // The closing failover is a fault like any other here, so the window includes it.
+        let nemesis = Nemesis { until_ms: nemesis.until_ms + nemesis.failover_ms, failover_ms: 0, ..nemesis };
         let Ranges { drift_ppm, offset_ms, .. } = nemesis.ranges;
         let own = || Swarm { max_drift_ppm: drift_ppm, max_offset_ms: offset_ms, ..Swarm::default() };
         let bounds = scenario.swarm.clone().unwrap_or_else(own);
