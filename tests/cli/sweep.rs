@@ -59,7 +59,7 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
         for ran in [sweep, merged] {
             assert!(ran.out.contains(&format!("run small.toml --system raft --seed 3 --sim {sim}\n")), "{}", ran.out);
         }
-        assert!(folder.read(&format!("{sim}.jsonl")).contains(outcome["digest"].as_str().unwrap()), "the same run");
+        assert!(folder.read(format!("{sim}.jsonl")).contains(outcome["digest"].as_str().unwrap()), "the same run");
         digests.push(outcome["digest"].clone());
     }
     assert_ne!(digests[0], digests[1]);
