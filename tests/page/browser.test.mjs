@@ -45,7 +45,7 @@ test("the verdicts are those of the command", async () => {
 
 test("the tour leads to the cut, the primaries, the conflict, the lost write and the refusal", async () => {
   const { page, context } = await split();
-  const told = [/Partition east \| west/, /n1 and n4 act as primary/, /neither knew of the other's operation/, /is gone/, /2 of 5 voters, and a commit takes 3/];
+  const told = [/Partition east \| west/, /n1 and n3 act as primary/, /neither knew of the other's operation/, /is gone/, /2 of 5 voters, and a commit takes 3/];
   for (const [index, words] of told.entries()) {
     await page.keyboard.press("n");
     assert.match(await page.locator("#stop-text").textContent(), words);
@@ -107,7 +107,7 @@ test("the scrubber steps, slides and plays, and the state follows", async () => 
   await page.locator("#time").fill("9000");
   assert.equal((await viewOf(page)).t, 9000);
   await until(page, () => document.querySelector(".panel h3").textContent === "State at 9.000 s");
-  // In the second pane n1 and n4 hold different values: split-brain, in the stores.
+  // In the second pane n1 and n3 hold different values: split-brain, in the stores.
   assert.ok((await page.locator('.pane[data-system="dual-primary"] tr.differ').count()) > 0);
   assert.equal(await page.locator('.pane[data-system="raft"] tr.differ').count(), 0);
   await page.locator("#play").click();
@@ -120,9 +120,9 @@ test("an operation that is chosen shows its life", async () => {
   const { page, context } = await split({ hash: "#op=250" });
   await until(page, () => document.querySelectorAll(".life:not(:empty)").length === 2);
   const [raft, pair] = await page.locator(".life").allTextContents();
-  assert.match(raft, /^#250 of client 3, cas k3 214->250, offered at 6\.59 s, took 11\.5 s and was served\./);
-  assert.match(raft, /behind an earlier operation of its client.*the request to n1.*asks other nodes.*the answer from n1/);
-  assert.match(pair, /the request to n4.*n4 works on it.*the answer from n4/);
+  assert.match(raft, /^#250 of client 3, cas k3 214->250, offered at 6\.59 s, took 1\.88 s and was served\./);
+  assert.match(raft, /behind an earlier operation of its client.*the request to n5.*asks other nodes.*the answer from n5/);
+  assert.match(pair, /the request to n3.*n3 works on it.*the answer from n3/);
   await page.keyboard.press("Escape");
   await until(page, () => document.querySelectorAll(".life:not(:empty)").length === 0);
   await context.close();

@@ -88,7 +88,7 @@ testWith("native", "a fork shares its past", async (engine) => {
 
 testWith("native", "a run is told as it was: its instant, its verdict, its edits", async (engine) => {
   const { page, context, errors } = await open(engine);
-  assert.match(await page.locator("#title").textContent(), /twelve seconds/);
+  assert.match(await page.locator("#title").textContent(), /12-second partition/);
   await run(page);
   for (const item of await page.locator("#verdicts li").allTextContents()) assert.match(item, /(passed|operation)\. [\d,]+ operations? acknowledged/);
   // The tour's third stop is an instant of the page; a fork there begins there.
@@ -112,7 +112,7 @@ testWith("native", "a run is told as it was: its instant, its verdict, its edits
   const shown = page.frames().find((one) => one !== page.mainFrame());
   const text = await shown.locator("body").innerText();
   assert.match(text, /violation/);
-  assert.doesNotMatch(text, /as expected|twelve seconds|was to stay safe/);
+  assert.doesNotMatch(text, /as expected|12-second partition|was to stay safe/);
   assert.deepEqual(errors, []);
   await context.close();
 });
@@ -146,7 +146,7 @@ test("what cannot be run says why, before and after it is run", async () => {
   const { page, context } = await open("wasm");
   await page.locator("#nodes-0").fill("12");
   await page.locator("#nodes-0").blur();
-  await page.locator("#refused").getByText(/14 nodes are more than the playground runs \(9\)/).waitFor();
+  await page.locator("#refused").getByText(/15 nodes are more than the playground runs \(9\)/).waitFor();
   await page.fill("#seed", "seven");
   await page.locator("#seed").blur();
   await page.click("#run");
@@ -194,7 +194,7 @@ test("the keyboard reaches every link and node, and works them", async () => {
     await page.keyboard.press("Tab");
     reached.add(await page.evaluate(() => document.activeElement.getAttribute("aria-label") ?? document.activeElement.id));
   }
-  for (const label of ["the link east – west", "the node n1", "the node n5"]) assert.ok(reached.has(label), label);
+  for (const label of ["the link west – east", "the node n1", "the node n5"]) assert.ok(reached.has(label), label);
   assert.equal([...reached].filter((label) => label.startsWith("the link n")).length, 10);
   await page.getByRole("button", { name: "the node n5", exact: true }).focus();
   await page.keyboard.press("Enter");

@@ -83,16 +83,16 @@ test("a heartbeat without effect is collapsed, one that was lost or changed some
 test("two primaries at a time are found as the command found them", () => {
   const total = dual.overlaps.reduce((sum, { from, until }) => sum + until - from, 0);
   assert.ok(Math.abs(total / 1000 - dual.outcome.acting_primaries_overlap_s) < 0.01);
-  assert.deepEqual(dual.overlaps.map(({ nodes }) => nodes), [[1, 4]]);
-  assert.deepEqual(raft.overlaps, []);
+  assert.deepEqual(dual.overlaps.map(({ nodes }) => nodes), [[1, 3]]);
+  assert.deepEqual([raft.overlaps.map(({ nodes }) => nodes), raft.areOverlapsHarmless, dual.areOverlapsHarmless], [[[1, 5]], true, false]);
 });
 
 test("a cut parts the nodes into sides, and the minority's clients are named", () => {
   const links = [[1, 3], [3, 1], [2, 3]];
   assert.deepEqual(sidesOf({ links }, [1, 2, 3]), [[1, 2], [3]]);
   const [refusal] = raft.refused;
-  assert.deepEqual([refusal.minority, refusal.sites, refusal.acknowledged], [[4, 5], ["west"], 0]);
-  assert.ok(refusal.operations.every((operation) => operation.status !== "ok" && operation.client >= 3));
+  assert.deepEqual([refusal.minority, refusal.sites, refusal.acknowledged], [[1, 2], ["west"], 0]);
+  assert.ok(refusal.operations.every((operation) => operation.status !== "ok" && operation.client < 3));
   assert.deepEqual(dual.refused, []);
 });
 
@@ -168,7 +168,7 @@ test("the tour tells the cut, both primaries, the conflict, the loss, and why Ra
   assert.deepEqual(stops.slice(0, 5).map(({ title }) => title), ["The cut", "Two primaries", "Two conflicting acknowledgements", "A lost write", "Why Raft refused"]);
   const split = dual.outcome.violations.find(({ check }) => check === "split_brain").certificate;
   assert.deepEqual(stops[2].operations, split.operations);
-  assert.deepEqual(stops[1].nodes, [1, 4]);
+  assert.deepEqual(stops[1].nodes, [1, 3]);
   assert.match(stops[4].text, /2 of 5 voters, and a commit takes 3/);
   for (const stop of stops) assert.ok(stop.from <= stop.t && stop.t <= stop.until, stop.title);
   assert.ok(tourOf(pages.chaos, [chaos]).length > 1);
@@ -241,7 +241,7 @@ test("a search finds operations, keys, nodes, messages and events", () => {
   const found = (text) => searchIn([raft, dual], text);
   assert.ok(found("#341").some(({ run, operation }) => run === dual && operation.id === 341));
   assert.ok(found("k0").every(({ operation }) => operation.key === 0));
-  assert.ok(found("n4").some(({ label }) => label.includes("becomes primary")));
+  assert.ok(found("n3").some(({ label }) => label.includes("becomes primary")));
   assert.equal(found("vote").length, [raft, dual].reduce((sum, run) => sum + run.messages.filter(({ kind }) => kind.startsWith("vote")).length + (run.events.tables.vote?.rows ?? 0), 0));
   assert.ok(found("dropped").length > 1000);
   assert.deepEqual(found("  "), []);

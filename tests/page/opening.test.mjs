@@ -6,7 +6,7 @@ import { fileOf } from "./pages.mjs";
 
 /** The screens for which the first one is made. */
 const SCREENS = [{ width: 1280, height: 800 }, { width: 390, height: 844 }];
-const SENTENCE = /^The link between two data centres is cut for twelve seconds: Raft made one side wait and server and standby gave receipts that contradict each other\.$/;
+const SENTENCE = /^A 12-second partition between two data centres: Raft made one side wait and server and standby gave receipts that contradict each other\.$/;
 
 const started = playground();
 
@@ -59,9 +59,10 @@ async function tellsOfTheCut(page) {
   await seek(page, 5900);
   assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["n1 leads.", "n1 leads."]);
   await seek(page, 7203);
-  assert.match(await caption(page, "raft"), /^West must wait/);
-  assert.match(await caption(page, "dual-primary"), /^n1 and n4 both lead all of it/);
+  assert.match(await caption(page, "raft"), /^West and east must wait/);
+  assert.match(await caption(page, "dual-primary"), /^n1 and n3 both lead all of it/);
   await seek(page, 8700);
+  assert.match(await caption(page, "raft"), /^West must wait.* n1 is a stale leader/);
   assert.match(await caption(page, "dual-primary"), /^Two receipts for one seat: k\d/);
 }
 

@@ -49,13 +49,15 @@ test("what is under the pointer is the node or the link that is drawn there", ()
 test("under the same cut a side of Raft goes grey, and two lead on the right", () => {
   const at = (run, t) => sceneAt(run, t, 500);
   assert.deepEqual([leading(at(raft, 5900)), leading(at(dual, 5900))], [[[1, 1]], [[1, 1]]]);
-  assert.deepEqual([[...at(raft, 5999).grey], [...at(raft, 6000).grey]], [[], [4, 5]]);
-  assert.match(at(raft, 7000).caption, /^West must wait\. 2 of 5 votes is no majority\.$/);
+  assert.deepEqual([[...at(raft, 5999).grey], [...at(raft, 6000).grey], [...at(raft, 9000).grey]], [[], [1, 2, 3, 4, 5], [1, 2]]);
+  assert.equal(at(raft, 7000).caption, "West and east must wait. 2 of 5 votes is no majority. East has no leader yet.");
+  const { caption, tone } = at(raft, 9000);
+  assert.deepEqual([caption, tone], ["West must wait. 2 of 5 votes is no majority. n1 is a stale leader.", "grey"]);
   // Until the standby takes over.
-  assert.deepEqual([...at(dual, 7100).grey], [4, 5]);
+  assert.deepEqual([...at(dual, 7100).grey], [3, 4, 5]);
   for (const t of [7203, 12000, 17999]) assert.equal(at(dual, t).grey.size, 0, `${t}`);
-  assert.deepEqual(leading(at(dual, 7203)), [[1, 1], [4, 1]]);
-  assert.match(at(dual, 7203).caption, /^n1 and n4 both lead all of it/);
+  assert.deepEqual(leading(at(dual, 7203)), [[1, 1], [3, 1]]);
+  assert.match(at(dual, 7203).caption, /^n1 and n3 both lead all of it/);
   assert.deepEqual([...at(raft, 26000).grey], []);
 });
 
@@ -251,8 +253,8 @@ test("what is whole can be broken, what is broken can be mended, and both only f
   const fork = (ms) => forked(plain(), ms);
   const words = (setting, what, ms) => offersOn(setting, raft, what, ms, kinds).map((offer) => offer.words);
   assert.equal(words(plain(), { node: 1 }, 5000)[0], "kill it");
-  assert.deepEqual(words(plain(), { link: [1, 4] }, 5000).slice(0, 2), ["cut it", "cut east from west"]);
-  assert.equal(words(plain(), { link: [1, 2] }, 5000).includes("cut east from east"), false);
+  assert.deepEqual(words(plain(), { link: [1, 4] }, 5000).slice(0, 2), ["cut it", "cut west from east"]);
+  assert.equal(words(plain(), { link: [1, 2] }, 5000).includes("cut west from west"), false);
   assert.deepEqual(words(plain(), { link: [1, 4] }, 8000), ["mend it: end the partition"]);
   const [heal] = offersOn(plain(), raft, { link: [4, 1] }, 8000, kinds);
   assert.deepEqual(faultsOf(heal.edit(fork(8000))).map(({ for_ms }) => for_ms), [2000]);

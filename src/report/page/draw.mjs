@@ -241,7 +241,8 @@ function stripes(context, x, y, width, height, colour) {
 
 /** Two primaries of the same keys in red, a connected majority that serves nobody in ochre. */
 function drawOverlaps(context, run, rows, scale, colours) {
-  for (const span of run.overlaps) drawJoint(context, span, "two primaries", colours.bad, rows, scale, colours);
+  const [label, colour] = run.areOverlapsHarmless ? ["stale leader", colours.warn] : ["two primaries", colours.bad];
+  for (const span of run.overlaps) drawJoint(context, span, label, colour, rows, scale, colours);
   for (const span of run.stranded) drawJoint(context, span, "connected, and nobody is served", colours.warn, rows, scale, colours);
 }
 

@@ -53,6 +53,8 @@ export function buildRun(page, raw, index) {
   Object.assign(run, spansOf(run));
   run.faults = faultsOf(page, raw, end);
   run.overlaps = raw.overlaps.map(({ from_ns, until_ns, nodes }) => ({ from: from_ns / 1e6, until: until_ns / 1e6, nodes }));
+  // Whether, of two leaders at a time, one was always a stale leader that could not acknowledge writes.
+  run.areOverlapsHarmless = run.outcome.two_writers_s === 0 && run.outcome.linearizable === true;
   run.stranded = raw.outcome.violations.filter(({ check }) => check === "connected_majority")
     .map(({ certificate: { since_ns, at_ns, nodes, sentence } }) => ({ from: since_ns / 1e6, until: at_ns / 1e6, nodes, sentence }));
   run.evidence = evidenceOf(run);

@@ -187,16 +187,24 @@ function captionOf(run, { t, sides, active, states, grey, pair, conflicts }) {
   }
   if (active.length === 0 && lostAt(run, t)) return { tone: "bad", caption: `${count(lostAt(run, t), "receipt")} ${lostAt(run, t) === 1 ? "is" : "are"} for writes that are gone.` };
   const overlap = run.overlaps.find(({ from, until }) => from <= t && t < until);
-  if (overlap) {
+  if (overlap && !run.areOverlapsHarmless) {
     const more = conflicts ? ` ${count(conflicts, "pair")} of receipts contradict each other.` : "";
     return { tone: "bad", caption: `${named(overlap.nodes)} both lead all of it.${more}` };
   }
+  const oldest = overlap?.nodes.reduce((one, other) => (states.get(other).term < states.get(one).term ? other : one));
+  const stale = overlap && `${run.name(oldest)} is a stale leader.`;
   const stranded = run.stranded.find(({ from, until }) => from <= t && t < until);
   if (stranded) return { tone: "grey", caption: `${named(stranded.nodes)} reach each other, and nobody is served.` };
   if (sides.length > 1 && grey.size && primaries.length) {
-    const side = sides.filter((nodes) => nodes.every((node) => grey.has(node))).flat();
-    const votes = run.isRaft ? ` ${side.length} of ${run.nodes.length} votes is no majority.` : "";
-    return { tone: "grey", caption: `${capitalised(placeOf(run, side))} must wait.${votes}` };
+    const waiting = sides.filter((nodes) => nodes.every((node) => grey.has(node)));
+    const isQuorum = (side) => side.length * 2 > run.nodes.length;
+    const [quorum, minority] = [waiting.find(isQuorum), waiting.findLast((side) => !isQuorum(side))];
+    const reasons = [
+      run.isRaft && minority && `${minority.length} of ${run.nodes.length} votes is no majority.`,
+      run.isRaft && quorum && `${capitalised(placeOf(run, quorum))} has no leader yet.`,
+      stale,
+    ];
+    return { tone: "grey", caption: [`${capitalised(placeOf(run, waiting.flat()))} must wait.`, ...reasons.filter(Boolean)].join(" ") };
   }
   const asking = [...states.values()].filter(({ asks }) => asks);
   if (!primaries.length && run.roles.length) {
@@ -204,6 +212,7 @@ function captionOf(run, { t, sides, active, states, grey, pair, conflicts }) {
   }
   const stopped = [...states.values()].filter(({ stop }) => stop === "down").map(({ node }) => node);
   const down = stopped.length ? ` ${named(stopped)} ${stopped.length > 1 ? "are" : "is"} down.` : "";
+  if (stale) return { tone: "", caption: `${named(primaries.filter((node) => node !== oldest))} leads. ${stale}${down}` };
   const parts = primaries.some((node) => states.get(node).leads < 1) ? "each lead a part" : "lead";
   const leading = primaries.length > 1 ? `${named(primaries)} ${parts}.` : primaries.length ? `${named(primaries)} leads.` : `${seconds(t)}.`;
   return { tone: "", caption: leading + down };
