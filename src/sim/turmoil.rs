@@ -1,4 +1,4 @@
-//! Runs a workload on [turmoil]: the default simulator.
+//! Runs a workload on turmoil, the default simulator.
 //!
 //! Each node and each client host is a turmoil host with one UDP socket. Every request and reply is a datagram on turmoil's
 //! network. Latency, partitions, crashes and restarts are turmoil's.

@@ -1,4 +1,4 @@
-//! [proptest] strategies for fault schedules, and helpers for properties of runs. Requires the feature `proptest`.
+//! [proptest](mod@proptest) strategies for fault schedules, and helpers for properties of runs. Requires the feature `proptest`.
 //!
 //! Each strategy takes the scenario in which its faults will run, and generates a fault that fits the scenario's hosts and
 //! duration. A fault lasts between the shortest election timeout and four times the longest. It shrinks towards an earlier start,
