@@ -27,8 +27,8 @@ fn assert_simulators_agree(system: System) {
             let outcome = run_on(simulator, &scenario, system, seed).outcome;
             if let Some(expected) = scenario.expect.get(system.name()) {
                 let mut problems = unmet(&scenario, &outcome);
-                // A nemesis may draw a schedule that tests too little; a written one must not.
-                if expected.safety == Safety::Holds && scenario.nemesis.is_none() {
+                // A nemesis may draw a schedule that tests too little; a written one must not, unless it says so.
+                if expected.safety == Safety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none() {
                     problems.extend(outcome.inconclusive.iter().map(|why| format!("inconclusive: {why}")));
                 }
                 errors.extend(
@@ -40,8 +40,10 @@ fn assert_simulators_agree(system: System) {
         };
         let difference = |seed| served_percent(Simulator::Turmoil, seed) - served_percent(Simulator::Fast, seed);
         let (mean, error) = mean_and_standard_error(&seeds.iter().map(difference).collect::<Vec<_>>());
-        let line =
-            format!("{system} in {}: turmoil serves {mean:+.1} points more (standard error {error:.1})", scenario.name);
+        let line = format!(
+            "{system} in {}: availability on turmoil minus fast is {mean:+.1} points (standard error {error:.1})",
+            scenario.name
+        );
         println!("{line}");
         // Single runs differ by who wins an election, so only many seeds can show a systematic difference.
         if seeds.count() >= 10 && mean.abs() > 1.0 + 4.0 * error {
