@@ -43,29 +43,22 @@ compile_error!(
      [build] rustflags = [\"--cfg\", \"tokio_unstable\"] (a RUSTFLAGS variable overrides it)"
 );
 
-#[cfg(feature = "cli")]
-pub mod campaign;
-pub mod check;
-#[cfg(feature = "cli")]
-pub mod cli;
 pub mod clients;
-pub mod fault;
 pub mod harness;
-pub mod history;
-pub mod host;
 pub mod kv;
-pub mod net;
 pub mod report;
-pub mod rng;
 pub mod run;
 pub mod scenario;
 pub mod shrink;
-pub mod sim;
 #[cfg(feature = "proptest")]
 pub mod strategy;
 pub mod sweep;
 pub mod systems;
-pub mod trace;
 
 pub use harness::prelude;
+pub use schism_check as check;
+pub use schism_check::history;
 pub use schism_macros::test;
+pub use schism_sim::{fault, host, net, sim};
+pub use schism_trace as trace;
+pub use schism_trace::rng;

@@ -84,7 +84,7 @@ fn each_single_error_of_a_disk_strikes_at_its_own_operation() {
     assert_eq!([&[5][..], &[100], &[5, 100], &[100, 5]].map(stops), [1, 1, 2, 2]);
 }
 
-/// The rows and the list of kinds that take roles are made from `src/fault/kinds/`.
+/// The rows and the list of kinds that take roles are made from `crates/sim/src/fault/kinds/`.
 #[test]
 fn the_page_has_the_table_that_the_command_writes() {
     let page = include_str!("../docs/FAULTS.md");

@@ -7,8 +7,8 @@ compile_error!(
 );
 
 mod aimed;
-mod cli;
 mod database;
+mod events;
 mod faults;
 mod harness;
 mod leaks;

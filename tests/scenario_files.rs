@@ -10,7 +10,7 @@ use schism::fault::fold::{Active, SiteShape, Timeline, Topology};
 use schism::fault::kinds::{Messages, OneWay, Partition};
 use schism::fault::model::{Chaos, Fault, FaultKind, Target};
 use schism::fault::ranges::Ranges;
-use schism::kv::transaction::Consistency;
+use schism::history::transaction::Consistency;
 use schism::kv::{Key, Op};
 use schism::scenario::{
     AvailabilityBound, Between, Expectation, Explicit, Latency, Names, Nemesis, Recorded, Safety, Scenario, ScriptedOp,

@@ -5,9 +5,9 @@
 use super::failure::{Broken, Failure, Origin, Smaller};
 use super::settings::Settings;
 use super::variables::{REPLAY, SAVE, SHRINK};
-use crate::report::style::wrap;
 use crate::rng::seeds::SEED;
 use crate::shrink::names;
+use schism_viewer::style::wrap;
 use std::path::Path;
 
 /// The most lines that are printed.

@@ -4,8 +4,8 @@
 //! goes to the stream itself.
 
 use super::settings::Settings;
-use crate::report::style::wrap;
 use crate::scenario::Situation;
+use schism_viewer::style::wrap;
 use std::collections::BTreeMap;
 use std::io::Write;
 

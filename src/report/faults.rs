@@ -1,8 +1,8 @@
 //! The kinds of fault: as a list for a terminal, and as the table of `docs/FAULTS.md`.
 
-use super::style::{Style, WIDTH, hang, wrap};
 use crate::fault::kind::{Description, Drawn};
 use crate::fault::kinds::FaultKind;
+use schism_viewer::style::{Style, WIDTH, hang, wrap};
 
 /// Where the table begins in a document.
 const BEGIN: &str = "<!-- made by `cargo run -- list --faults --markdown docs/FAULTS.md` -->\n";

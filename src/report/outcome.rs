@@ -1,9 +1,9 @@
 //! One run, for a terminal.
 
-use super::comparison::{SHOWN, certificates};
-use super::style::{Style, Tone, WIDTH, count, hang, on, seconds, wrap};
+use super::evidence::{SHOWN, certificates};
 use crate::check::{CheckName, Violation};
 use crate::run::{Availability, Counters, Liveness, Outage, Outcome, Verdict};
+use schism_viewer::style::{Style, Tone, WIDTH, count, hang, on, seconds, wrap};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 

@@ -31,7 +31,7 @@ pub use swarm::Swarm;
 use crate::fault::chaos::MessageFault;
 use crate::fault::model::{Chaos, Fault};
 use crate::fault::topology::{SiteShape, Topology};
-use crate::kv::transaction::Consistency;
+use crate::history::transaction::Consistency;
 use crate::kv::{Key, Op};
 use crate::sim::Simulator;
 use crate::trace::HostId;

@@ -85,7 +85,7 @@ fn operation(workload: &Workload, key: Key, value: u64, draw: u64) -> Op {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::transaction::Consistency;
+    use crate::history::transaction::Consistency;
     use std::collections::BTreeSet;
 
     const WORKLOAD: Workload = Workload {

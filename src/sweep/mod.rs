@@ -3,18 +3,9 @@
 //! A seed that panics or hangs costs that seed only: a panic is caught, a thread that overruns the
 //! watchdog is abandoned and replaced. A crash of the whole process (an abort, a stack overflow, no memory left) costs
 //! only one seed if the seeds run in child processes: [`children`].
-//!
-//! [`log`] is the file to which a sweep writes each seed as soon as it is done.
 
 pub mod children;
-pub mod coverage;
-pub mod log;
-pub mod merge;
-#[cfg(feature = "cli")]
 pub mod rates;
-mod summary;
-
-pub use summary::{PROFILE, Spread, Summary};
 
 use crate::rng::seeds::Seeds;
 use std::any::Any;

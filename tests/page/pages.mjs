@@ -6,7 +6,7 @@ import zlib from "node:zlib";
 /** Where the pages are. */
 export const folder = path.resolve(import.meta.dirname, "../../target/schism/page");
 /** Where the page's modules are. */
-export const sources = path.resolve(import.meta.dirname, "../../src/report/page");
+export const sources = path.resolve(import.meta.dirname, "../../crates/viewer/page");
 
 export const fileOf = (name) => path.join(folder, `${name}.html`);
 

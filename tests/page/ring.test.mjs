@@ -1,18 +1,18 @@
 // The rings of the first screen, without a browser: what stands where, what is shown when, how it plays; links and acts.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { searchIn } from "../../src/report/page/controls.mjs";
-import { prepared } from "../../src/report/page/main.mjs";
-import { beatsOf, paceAt, prelude, seenAt, stepFrom, stepsOf, telling } from "../../src/report/page/pace.mjs";
-import { paintRing } from "../../src/report/page/paint.mjs";
-import { onRing, ringOf } from "../../src/report/page/ring.mjs";
-import { isFree, onSaleAt, plotted, sells } from "../../src/report/page/sale.mjs";
-import { blankRun, sceneAt, sentenceOf } from "../../src/report/page/scene.mjs";
+import { searchIn } from "../../crates/viewer/page/controls.mjs";
+import { prepared } from "../../crates/viewer/page/main.mjs";
+import { beatsOf, paceAt, prelude, seenAt, stepFrom, stepsOf, telling } from "../../crates/viewer/page/pace.mjs";
+import { paintRing } from "../../crates/viewer/page/paint.mjs";
+import { onRing, ringOf } from "../../crates/viewer/page/ring.mjs";
+import { isFree, onSaleAt, plotted, sells } from "../../crates/viewer/page/sale.mjs";
+import { blankRun, sceneAt, sentenceOf } from "../../crates/viewer/page/scene.mjs";
 import { offersOn, onLeader } from "../../crates/classroom/src/lab/page/edits.mjs";
 import { isLesson } from "../../crates/classroom/src/lab/page/asked.mjs";
 import { fromLink, toLink } from "../../crates/classroom/src/lab/page/link.mjs";
 import { faultsOf, forked, settingOf, told as asTold } from "../../crates/classroom/src/lab/page/setting.mjs";
-import { endText, opText } from "../../src/report/page/words.mjs";
+import { endText, opText } from "../../crates/viewer/page/words.mjs";
 import { dataOf, linesOf } from "./pages.mjs";
 
 const page = dataOf("split-brain");

@@ -1,7 +1,7 @@
 // The page of a story's comparison, and that of a class's answers: what is in it (node), and both in a browser.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { latencyOf, sums, time, unpacked } from "../../src/report/page/waterfall.mjs";
+import { latencyOf, sums, time, unpacked } from "../../crates/viewer/page/waterfall.mjs";
 import { load, scaleOf } from "../../target/playground/story/life.mjs";
 import { launch, open, violations } from "./browser.mjs";
 import { dataOf, fileOf, linesOf } from "./pages.mjs";

@@ -14,11 +14,11 @@
 pub mod check {
     pub mod linearizability;
 }
-#[path = "../../../src/history/mod.rs"]
+#[path = "../../../crates/check/src/history/mod.rs"]
 pub mod history;
 #[path = "../../../src/kv/mod.rs"]
 pub mod kv;
-#[path = "../../../src/rng/mod.rs"]
+#[path = "../../../crates/trace/src/rng/mod.rs"]
 pub mod rng;
 /// The part of the trace that the shared vocabulary needs.
 pub mod trace {

@@ -6,7 +6,7 @@ mod proposals;
 mod stories;
 
 #[allow(dead_code, reason = "the tests of each crate use a part")]
-#[path = "../../../tests/cli/folder.rs"]
+#[path = "../../../crates/cli/tests/cli/folder.rs"]
 mod folder;
 
 /// What is run.

@@ -2,5 +2,5 @@
 
 fn main() -> std::process::ExitCode {
     schism_experiments::systems::register();
-    schism::cli::main::<schism_experiments::cli::Experiments>()
+    schism_cli::main::<schism_experiments::cli::Experiments>()
 }

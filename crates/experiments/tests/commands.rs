@@ -1,7 +1,7 @@
 //! The commands that this crate adds, as their users run them.
 
 #[allow(dead_code, reason = "the tests of each crate use a part")]
-#[path = "../../../tests/cli/folder.rs"]
+#[path = "../../../crates/cli/tests/cli/folder.rs"]
 mod folder;
 
 use folder::{Folder, SMALL, missing};

@@ -66,5 +66,5 @@ pub fn main() -> ExitCode {
         _ => {}
     }
     register();
-    schism::cli::main::<cli::Commands>()
+    schism_cli::main::<cli::Commands>()
 }

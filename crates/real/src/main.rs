@@ -2,7 +2,7 @@
 
 #[cfg(target_os = "linux")]
 fn main() -> std::process::ExitCode {
-    schism::cli::main::<schism_real::cli::Commands>()
+    schism_cli::main::<schism_real::cli::Commands>()
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -1,7 +1,9 @@
 //! Replays an exhibit of the museum on the releases of this crate's lock file.
 
 use schism::report::recording::save_scenario;
-use schism::report::{Style, event, outcome};
+use schism_viewer::Style;
+use schism_viewer::event;
+use schism::report::outcome;
 use schism::rng::seeds::Seeds;
 use schism::run::{Options, Outcome, Run, RunError, System, run};
 use schism::scenario::{self, Scenario};

@@ -1,10 +1,9 @@
 //! The data of the runs in the page: everything that the trace and the history hold, but of hashes only which are
 //! equal.
 //!
-//! The result is JSON in columns (see [`columns`](super::columns)), compressed (zlib) and as base64. A new kind of
+//! The result is JSON in columns (see [`columns`](schism_viewer::columns)), compressed (zlib) and as base64. A new kind of
 //! event needs nothing here but [`words`] of its own, which are embedded with it.
 
-use super::columns::{Hashes, Table, deltas, variant};
 use crate::check::primaries::overlaps;
 use crate::fault::fold::links_of;
 use crate::fault::model::{Fault, FaultKind};
@@ -13,9 +12,8 @@ use crate::fault::topology::Topology;
 use crate::history::columns::LATEST_NS;
 use crate::history::{Operation, Status};
 use crate::kv::{Op, Response};
-use crate::report::comparison;
+use crate::report::evidence;
 use crate::report::lives::Lives;
-use crate::report::words::words;
 use crate::run::compare::unmet;
 use crate::run::operations::lives;
 use crate::run::{Comparison, Difference, Plan, Run};
@@ -25,6 +23,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
+use schism_viewer::columns::{Hashes, Table, deltas, variant};
+use schism_viewer::words::words;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -67,7 +67,7 @@ pub fn data(runs: &[Run], comparison: Option<&Comparison>) -> Value {
 }
 
 fn difference(found: &Difference) -> Value {
-    json!({ "operation": found.operation, "sentence": comparison::sentence(found) })
+    json!({ "operation": found.operation, "sentence": evidence::sentence(found) })
 }
 
 fn sites(scenario: &Scenario, topology: &Topology) -> Vec<Value> {

@@ -1,12 +1,12 @@
 //! The top of the page: what was broken, how each system fared, and the command that shows it again.
 //! Plain HTML, so that every reader can see this part.
 
-use super::escaped;
 use crate::check::Violation;
-use crate::report::comparison::certificates;
-use crate::report::style::{count, seconds};
+use crate::report::evidence::certificates;
 use crate::run::compare::unmet;
 use crate::run::{Comparison, Outcome, Run, Verdict};
+use schism_viewer::page::escaped;
+use schism_viewer::style::{count, seconds};
 use std::cmp::Reverse;
 
 /// The header and one card per run.

@@ -1,7 +1,7 @@
 //! Answers of students on disk: `cargo classroom lesson` writes them, `cargo classroom lesson grade` reads them.
 
 use crate::report::answer::HandedIn;
-use schism::cli::Failure;
+use schism_cli::Failure;
 use std::io::Read;
 use std::path::Path;
 

@@ -6,10 +6,10 @@ use crate::stories::case::{Case, Opened};
 use crate::stories::question;
 use crate::stories::trial::Tried;
 use clap::Args;
-use schism::cli::{Exit, Failure, Terminal};
 use schism::report::json;
-use schism::report::style::{Style, Tone, WIDTH, hang, wrap};
 use schism::run::life::Life;
+use schism_cli::{Exit, Failure, Terminal};
+use schism_viewer::style::{Style, Tone, WIDTH, hang, wrap};
 use serde::Serialize;
 use std::io::{BufRead, IsTerminal};
 

@@ -2,9 +2,9 @@
 
 use crate::stories;
 use crate::stories::case;
-use schism::cli::{Exit, Failure, Terminal};
 use schism::report::json;
-use schism::report::style::hang;
+use schism_cli::{Exit, Failure, Terminal};
+use schism_viewer::style::hang;
 use serde::Serialize;
 
 #[derive(Serialize)]

@@ -9,7 +9,7 @@ mod lesson;
 mod wording;
 
 use clap::Subcommand;
-use schism::cli::{Exit, Failure, More, Terminal};
+use schism_cli::{Exit, Failure, More, Terminal};
 
 /// What a class needs.
 #[derive(Subcommand)]

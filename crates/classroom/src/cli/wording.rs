@@ -1,9 +1,9 @@
 //! What lessons and cases say alike.
 
 use crate::stories::model::Complaint;
-use schism::cli::warn::warn;
-use schism::cli::{Failure, Terminal};
-use schism::report::style::{Style, Tone, hang};
+use schism_cli::warn::warn;
+use schism_cli::{Failure, Terminal};
+use schism_viewer::style::{Style, Tone, hang};
 use std::io::{IsTerminal, stderr};
 
 /// A complaint about an argument.

@@ -1,7 +1,7 @@
 //! Where two runs part: a fork has the same events as the run it was forked from, up to a point.
 
-use schism::report::event;
 use schism::run::Run;
+use schism_viewer::event;
 use serde::Serialize;
 
 /// Where a system's run parts from the one that it was forked from.

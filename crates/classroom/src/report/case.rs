@@ -4,8 +4,8 @@ use crate::stories::case::{Case, Inquiry, Known, Opened};
 use crate::stories::claim::quantity;
 use crate::stories::question;
 use crate::stories::trial::Tried;
-use schism::report::style::{count, hang};
 use schism::run::life::{Life, Span};
+use schism_viewer::style::{count, hang};
 use serde::Serialize;
 
 /// What can be asked for, and what was found if it was.

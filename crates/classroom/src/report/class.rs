@@ -3,7 +3,7 @@
 
 use crate::stories::StoryFile;
 use crate::stories::question::{Judged, Question};
-use schism::report::page::{escaped, source};
+use schism_viewer::page::{escaped, source};
 use std::fmt::Write;
 
 const STYLE: &str = concat!(include_str!("story.css"), include_str!("class.css"));

@@ -13,7 +13,7 @@ pub mod page;
 use crate::stories::claim::{Claim, quantity};
 use crate::stories::evidence::Table;
 use crate::stories::{Comparison, StoryFile};
-use schism::report::style::{Style, Tone, WIDTH, hang, wrap};
+use schism_viewer::style::{Style, Tone, WIDTH, hang, wrap};
 
 /// Columns for what is claimed.
 const LABEL: usize = 34;

@@ -9,7 +9,7 @@ use crate::stories::claim::Claim;
 use crate::stories::{Comparison, StoryFile, StoryRun};
 use schism::report::lives::Lives;
 use schism::report::page::data::packed_text;
-use schism::report::page::{MODULES, WATERFALL_CSS, classic, escaped, policy_of};
+use schism_viewer::page::{MODULES, WATERFALL_CSS, classic, escaped, policy_of};
 use serde::Serialize;
 
 const HTML: &str = include_str!("story.html");

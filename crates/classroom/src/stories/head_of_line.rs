@@ -36,9 +36,9 @@ const MADE: &str = "/made";
 const READY: &str = "/ready";
 /// Pages without loss, of which the last says when each answer comes if nothing is lost.
 const QUIET_PAGES: u32 = 2;
-/// The first retransmission time-out of the byte streams (`src/host/link.rs`), in seconds.
+/// The first retransmission time-out of the byte streams (`crates/sim/src/host/link.rs`), in seconds.
 const RETRANSMIT_S: f64 = 0.2;
-/// Bytes under way on a byte stream at once (`src/host/stream.rs`).
+/// Bytes under way on a byte stream at once (`crates/sim/src/host/stream.rs`).
 const WINDOW: f64 = 65_536.0;
 
 /// The story: what may be changed about it.

@@ -2,7 +2,7 @@
 
 use super::{Census, Entry};
 use crate::systems::planted::{Bug, Species};
-use schism::report::style::{WIDTH, count, wrap};
+use schism_viewer::style::{WIDTH, count, wrap};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 

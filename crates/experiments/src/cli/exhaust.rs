@@ -2,17 +2,17 @@
 
 use crate::hunt::exhaust::{Broken, Exhausted, Small};
 use clap::Args;
-use schism::cli::Terminal;
-use schism::cli::interrupt::Interrupt;
-use schism::cli::recordings::{self, FOLDER, quoted};
-use schism::cli::{Exit, Failure};
 use schism::report::file::write_whole;
 use schism::report::json;
 use schism::report::recording::file_name;
-use schism::report::style::{WIDTH, hang, wrap};
 use schism::run::{Options, System};
 use schism::scenario::Scenario;
 use schism::sweep::Pool;
+use schism_cli::Terminal;
+use schism_cli::interrupt::Interrupt;
+use schism_cli::recordings::{self, FOLDER, quoted};
+use schism_cli::{Exit, Failure};
+use schism_viewer::style::{WIDTH, hang, wrap};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -1,11 +1,11 @@
 //! Runs of a table: every row under every column, over some seeds.
 
-use schism::cli::Failure;
-use schism::cli::Jobs;
-use schism::cli::Terminal;
 use schism::rng::seeds::Seeds;
 use schism::run::RunError;
 use schism::sweep::{Fate, Pool, sweep};
+use schism_cli::Failure;
+use schism_cli::Jobs;
+use schism_cli::Terminal;
 use std::time::Duration;
 
 /// Wall-clock time after which a run counts as hung.

@@ -8,7 +8,7 @@ mod museum;
 mod table;
 
 use clap::Subcommand;
-use schism::cli::{Exit, Failure, More, Terminal};
+use schism_cli::{Exit, Failure, More, Terminal};
 
 /// Searches, and tables of many runs.
 #[derive(Subcommand)]

@@ -2,12 +2,12 @@
 
 use crate::museum::{self, Cure, Exhibit, Report, Step};
 use clap::{Args, Subcommand};
-use schism::cli::Terminal;
-use schism::cli::{Exit, Failure};
 use schism::report::json;
-use schism::report::style::{Tone, WIDTH, count, hang, seconds, wrap};
 use schism::scenario::suggest::allowed;
 use schism::shrink::Size;
+use schism_cli::Terminal;
+use schism_cli::{Exit, Failure};
+use schism_viewer::style::{Tone, WIDTH, count, hang, seconds, wrap};
 use serde::Serialize;
 
 /// Arguments of `schism museum`.

@@ -4,11 +4,11 @@ use super::grid::Grid;
 use crate::table::figures::Figures;
 use crate::table::{Plan, Table};
 use clap::Args;
-use schism::cli::{Exit, Failure, Jobs, Terminal};
 use schism::report::file::write_whole;
 use schism::report::json;
 use schism::rng::seeds::{SEEDS, Seeds};
 use schism::run::{Options, run};
+use schism_cli::{Exit, Failure, Jobs, Terminal};
 use std::path::PathBuf;
 
 /// Arguments of `schism table`.

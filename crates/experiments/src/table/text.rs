@@ -2,7 +2,7 @@
 
 use super::Table;
 use super::figures::{Cell, Figure};
-use schism::report::style::{Style, Tone, WIDTH, broken_name, count, wrap};
+use schism_viewer::style::{Style, Tone, WIDTH, broken_name, count, wrap};
 use std::fmt::Write;
 
 /// Columns for the names of rows.

@@ -6,11 +6,11 @@
 
 use crate::cluster::child::patience;
 use crate::course::grade::{Tried, try_seed};
-#[cfg(target_os = "linux")]
-use schism::cli::bound_memory;
-use schism::cli::{Exit, Failure, ready};
 use schism::run::System;
 use schism::scenario::Scenario;
+#[cfg(target_os = "linux")]
+use schism_cli::bound_memory;
+use schism_cli::{Exit, Failure, ready};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};

@@ -1,7 +1,7 @@
 //! What students hand in for a course: folders with a `nodes.toml`, which says how a node is started.
 
 use crate::course::problem;
-use schism::cli::Failure;
+use schism_cli::Failure;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::Read;

@@ -7,7 +7,7 @@ mod hand_in;
 mod salt;
 
 use clap::Subcommand;
-use schism::cli::{Exit, Failure, More, Terminal};
+use schism_cli::{Exit, Failure, More, Terminal};
 
 /// The commands of this crate.
 #[derive(Subcommand)]

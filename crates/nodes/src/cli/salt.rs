@@ -1,7 +1,7 @@
 //! The salt of a course's held-out seeds: read once, and then nowhere to be found.
 
 use crate::cluster::process_group::SALT;
-use schism::cli::Failure;
+use schism_cli::Failure;
 use std::ffi::OsStr;
 use std::path::Path;
 

@@ -3,8 +3,8 @@
 use super::{Known, Model, Turn, Violation};
 use crate::cluster::workload::{Asking, Workload, field};
 use schism::check::transactions::{self, Fate, Transaction};
+use schism::history::transaction::{Micro, Step, transaction};
 use schism::history::{Operation, Status};
-use schism::kv::transaction::{Micro, Step, transaction};
 use schism::kv::{Key, Response};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

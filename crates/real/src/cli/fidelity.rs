@@ -4,11 +4,11 @@ use super::{make, named};
 use crate::fidelity::{Pair, Recovered, Row};
 use crate::{Loss, SystemUnderTest, ineffective};
 use clap::Args;
-use schism::cli::{Exit, Failure, Terminal, load};
 use schism::report::json;
 use schism::rng::seeds::Seeds;
 use schism::run::{Options, plan, run};
 use schism::scenario::{self, Scenario};
+use schism_cli::{Exit, Failure, Terminal, load};
 
 /// Arguments of `real fidelity`.
 #[derive(Args)]

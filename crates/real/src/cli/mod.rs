@@ -7,9 +7,9 @@ mod real;
 
 use crate::{Loss, Real, SystemUnderTest, conductor, own};
 use clap::Subcommand;
-use schism::cli::{Exit, Failure, More, Terminal};
 use schism::run::Options;
 use schism::scenario::Scenario;
+use schism_cli::{Exit, Failure, More, Terminal};
 
 /// The commands of this crate.
 #[derive(Subcommand)]

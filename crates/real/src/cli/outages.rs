@@ -3,12 +3,12 @@
 use super::make;
 use crate::{Loss, SystemUnderTest};
 use schism::check::primaries::{Overlap, overlaps};
-use schism::cli::{Exit, Failure, Terminal};
 use schism::report::json;
 use schism::rng::seeds::Seeds;
 use schism::run::compare::unmet;
 use schism::run::{Options, Outage, Run};
 use schism::scenario::Scenario;
+use schism_cli::{Exit, Failure, Terminal};
 use serde::Serialize;
 
 const HEAD: &str = "\

@@ -4,13 +4,13 @@ use super::{make, named};
 use crate::{Loss, Real, SystemUnderTest};
 use clap::Args;
 use schism::check::CheckName;
-use schism::cli::{Exit, Failure, Terminal};
 use schism::history::{History, Operation, Status};
 use schism::kv::{Key, Op};
 use schism::report::json;
 use schism::rng::seeds::Seeds;
 use schism::run::Options;
 use schism::scenario::Scenario;
+use schism_cli::{Exit, Failure, Terminal};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -5,12 +5,15 @@ use super::power::Power;
 use super::{make, named, outages};
 use crate::{Disks, Loss, Punctuality, Real};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use schism::cli::unwritten::Unwritten;
-use schism::cli::{Exit, Failure, OneSeed, ScenarioArgs, Terminal, comparison_exit, recordings};
+use schism::report::json;
+use schism::report::outcome;
 use schism::report::page::page;
-use schism::report::{comparison, json, outcome, timeline};
 use schism::rng::seeds::Seeds;
 use schism::run;
+use schism_cli::report::comparison;
+use schism_cli::report::timeline;
+use schism_cli::unwritten::Unwritten;
+use schism_cli::{Exit, Failure, OneSeed, ScenarioArgs, Terminal, comparison_exit, recordings};
 use std::path::PathBuf;
 
 /// `real`, and its subcommands.

@@ -1,7 +1,7 @@
 //! A lock on top of a store: clients acquire, hold and release it, and believe in it for as long as their session lasts.
 //!
 //! The clients of a site are one contender: an application server that wants the lock whenever one of them writes, and lets it go when
-//! one reads. What it believes is recorded as of a primary (`Role`, `Leased`), so that `src/check/leases.rs` judges both.
+//! one reads. What it believes is recorded as of a primary (`Role`, `Leased`), so that `crates/check/src/leases.rs` judges both.
 
 use super::{Asking, Done, Local, Networks, Store, Trouble, View};
 use crate::subject::Protocol;

@@ -1,0 +1,218 @@
+//! What a sweep expects of its seeds, and which are not as expected.
+
+use super::exit::{Exit, Failure};
+use super::terminal::Terminal;
+use crate::campaign::Summary;
+use crate::campaign::coverage::Coverage;
+use crate::campaign::log::{Entry, Log};
+use crate::campaign::{Line, Pace};
+use clap::ValueEnum;
+use schism::check::CheckName;
+use schism::report::json;
+use schism::run::{Outcome, Verdict};
+use schism::shrink::Symptom;
+use schism_viewer::style::{WIDTH, wrap};
+use serde::Serialize;
+
+/// What a sweep expects.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Expect {
+    /// No violation in any seed.
+    Pass,
+    /// A violation in every seed.
+    Violation,
+}
+
+/// A seed that is not as expected.
+#[derive(Serialize)]
+pub struct Trouble {
+    pub seed: u64,
+    pub why: String,
+    pub replay: String,
+    #[serde(skip)]
+    pub class: Class,
+    /// What checks found, if they found a violation that is not expected.
+    #[serde(skip)]
+    pub symptoms: Vec<Symptom>,
+}
+
+/// What kind of trouble it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Class {
+    /// The harness failed, not the system.
+    Harness,
+    /// The verdict is another than the expected one.
+    Verdict,
+    /// The only violation is unavailability, which the scenario declares as a known limitation.
+    Unavailable,
+    /// The run proves nothing.
+    Inconclusive,
+}
+
+/// What became of the seeds.
+#[derive(Default)]
+pub struct Found {
+    /// Seeds that were as expected.
+    pub fine: Vec<u64>,
+    /// What is wrong with the others.
+    pub troubles: Vec<Trouble>,
+    /// Seeds that did not pass, within the limits that the scenario tolerates.
+    pub tolerated: Vec<Trouble>,
+    /// What those of them that fail alike have in common, if that was asked for.
+    pub signatures: Vec<Line>,
+    /// Which situations the seeds met.
+    pub coverage: Coverage,
+    /// How fast the machines were, where that is known.
+    pub paces: Vec<Pace>,
+}
+
+impl Found {
+    /// Moves the seeds that the scenario tolerates out of `troubles`. That depends on their share, so call it at the end.
+    pub fn set_aside_tolerated(&mut self, summary: &Summary) {
+        let is_tolerated = |trouble: &mut Trouble| match trouble.class {
+            Class::Unavailable => summary.unavailable <= summary.max_unavailable(),
+            Class::Inconclusive => summary.inconclusive <= summary.max_inconclusive(),
+            Class::Harness | Class::Verdict => false,
+        };
+        self.tolerated = self.troubles.extract_if(.., is_tolerated).collect();
+    }
+}
+
+impl Trouble {
+    /// What went wrong in the harness, not in the system.
+    pub fn of_the_harness(seed: u64, why: String, replay: String) -> Trouble {
+        Trouble { seed, why, replay, class: Class::Harness, symptoms: Vec::new() }
+    }
+
+    /// Whether it ends a sweep that is to end with failures: an inconclusive seed or a known limitation does not.
+    pub fn is_failure(&self) -> bool {
+        matches!(self.class, Class::Harness | Class::Verdict)
+    }
+}
+
+impl Expect {
+    /// What is wrong with an outcome, if anything is. `summary` must count it already.
+    pub fn complaint(self, outcome: &Outcome, summary: &Summary) -> Option<(Class, String)> {
+        let is_only_unavailable = outcome.violations.iter().all(|found| found.check == CheckName::ConnectedMajority);
+        match (outcome.verdict, self) {
+            (Verdict::Violation, Expect::Violation) | (Verdict::Pass, Expect::Pass) => None,
+            (Verdict::Pass, Expect::Violation) => Some((Class::Verdict, "no violation".into())),
+            (Verdict::Inconclusive, _) => {
+                Some((Class::Inconclusive, format!("inconclusive: {}", outcome.inconclusive.join("; "))))
+            }
+            (Verdict::Violation, Expect::Pass) if is_only_unavailable && summary.max_unavailable() > 0 => {
+                Some((Class::Unavailable, "unavailable despite a connected majority (known limitation)".into()))
+            }
+            (Verdict::Violation, Expect::Pass) => Some((Class::Verdict, outcome.failed_checks().join(", "))),
+        }
+    }
+
+    /// What checks found in a violation that is not expected.
+    pub fn symptoms(self, outcome: &Outcome) -> Vec<Symptom> {
+        if self == Expect::Pass && outcome.verdict == Verdict::Violation { Symptom::all(outcome) } else { Vec::new() }
+    }
+
+    /// An error of the harness outweighs everything: with it, no other figure can be trusted. A finding outweighs
+    /// that the sweep was stopped, but seeds that did not run prove nothing, and neither does a sweep without any.
+    pub fn exit(self, summary: &Summary) -> Exit {
+        let as_expected = match self {
+            Expect::Pass => !summary.has_failures(),
+            Expect::Violation => summary.violations + summary.inconclusive == summary.seeds,
+        };
+        if summary.faults_of_the_harness() > 0 {
+            Exit::Harness
+        } else if !as_expected {
+            Exit::Violation
+        } else if summary.inconclusive > summary.max_inconclusive() || summary.not_run > 0 || summary.seeds == 0 {
+            Exit::Inconclusive
+        } else {
+            Exit::Expected
+        }
+    }
+}
+
+/// Prints what is wrong with a seed.
+pub fn tell(trouble: &Trouble, terminal: &mut Terminal) -> Result<(), Failure> {
+    if terminal.json {
+        return terminal.line(&json::line("failure", trouble));
+    }
+    let text = format!("seed {}: {}", trouble.seed, trouble.why);
+    terminal.line(&terminal.style.plain_text(&format!("{}\n  {}", wrap(&text, WIDTH, 2), trouble.replay)))
+}
+
+/// Adds what a log says to a summary, and returns which seeds are not as expected; `replay` gives the command that runs one.
+pub fn recall(log: &Log, expect: Expect, summary: &mut Summary, replay: &dyn Fn(u64) -> String) -> Found {
+    let mut found = Found::default();
+    for (seed, entry) in &log.entries {
+        let mut symptoms = Vec::new();
+        let complaint = match entry {
+            Entry::Outcome(outcome) => {
+                summary.add(outcome);
+                found.coverage.add(outcome);
+                symptoms = expect.symptoms(outcome);
+                expect.complaint(outcome, summary)
+            }
+            Entry::NoOutcome(none) => {
+                summary.add_none(none.how);
+                Some((Class::Harness, none.why.clone()))
+            }
+        };
+        match complaint {
+            Some((class, why)) => {
+                found.troubles.push(Trouble { seed: *seed, why, replay: replay(*seed), class, symptoms })
+            }
+            None => found.fine.push(*seed),
+        }
+    }
+    for seed in &log.contradictions {
+        summary.add_compared(*seed, false);
+        let why = "not deterministic: two lines of this seed have two digests".into();
+        found.troubles.push(Trouble::of_the_harness(*seed, why, replay(*seed)));
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::check::Violation;
+    use schism::report::sample;
+    use schism::scenario::Tolerance;
+
+    /// The exit code of a sweep of `seeds` seeds, of which the first violate these checks; `None` is an inconclusive seed.
+    fn exit(tolerated_percent: u64, seeds: u64, first: &[Option<CheckName>]) -> Exit {
+        let pass = sample::run(&sample::scenario(), "raft", 7).outcome;
+        let mut summary = Summary::new("chaos", "raft", 1);
+        let (unavailable_percent, inconclusive_percent) = (tolerated_percent, tolerated_percent);
+        summary.tolerate = Some(Tolerance { unavailable_percent, inconclusive_percent, because: "Known.".into() });
+        for seed in 0..seeds as usize {
+            summary.add(&match first.get(seed) {
+                None => pass.clone(),
+                Some(None) => Outcome { verdict: Verdict::Inconclusive, ..pass.clone() },
+                Some(&Some(check)) => {
+                    let violations = vec![Violation { check, certificate: Default::default() }];
+                    Outcome { verdict: Verdict::Violation, violations, ..pass.clone() }
+                }
+            });
+        }
+        Expect::Pass.exit(&summary)
+    }
+
+    #[test]
+    fn a_known_limitation_passes_only_within_its_share() {
+        let unavailable = Some(CheckName::ConnectedMajority);
+        assert_eq!(exit(5, 40, &[unavailable; 2]), Exit::Expected);
+        assert_eq!(exit(5, 40, &[unavailable; 3]), Exit::Violation);
+        assert_eq!(exit(0, 40, &[unavailable]), Exit::Violation);
+        assert_eq!(exit(5, 40, &[None; 2]), Exit::Expected);
+        assert_eq!(exit(5, 40, &[None; 3]), Exit::Inconclusive);
+        assert_eq!(exit(100, 2, &[None; 2]), Exit::Inconclusive, "no seed has tested anything");
+    }
+
+    #[test]
+    fn safety_and_liveness_violations_are_never_tolerated() {
+        for check in [CheckName::SplitBrain, CheckName::Panic, CheckName::Liveness, CheckName::CatchUp] {
+            assert_eq!(exit(100, 40, &[Some(check)]), Exit::Violation, "{check:?}");
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! A folder in which the command is run, as its users run it. Shared by the tests of all crates that add to the command: each says
+//! in `PROGRAM` which program that is.
+
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use tempfile::TempDir;
+
+/// Two data centres cut for three seconds: the smallest run in which dual-primary forks and Raft refuses.
+pub const BRIEF: &str = r#"
+version = 1
+name = "brief"
+title = "A cut of three seconds"
+
+[[sites]]
+name = "east"
+nodes = 3
+clients = 2
+
+[[sites]]
+name = "west"
+nodes = 2
+clients = 2
+
+[timing]
+duration_ms = 8000
+attempt_timeout_ms = 300
+operation_timeout_ms = 900
+
+[workload]
+operations = 240
+start_ms = 1500
+keys = 2
+
+[[faults]]
+at_ms = 3000
+for_ms = 3000
+fault = "partition"
+groups = [["east"], ["west"]]
+
+[expect.raft]
+safety = "holds"
+live = true
+because = "Only east has a majority."
+
+[expect.dual-primary]
+safety = "split_brain"
+because = "Both sides acknowledge."
+"#;
+
+/// Three nodes, cut apart for two seconds and stepped coarsely: cheap enough to be run a hundred times.
+pub const SMALL: &str = r#"
+version = 1
+name = "small"
+title = "A cut of two seconds, and a pause that matters nothing"
+
+[[sites]]
+name = "east"
+nodes = 2
+clients = 2
+
+[[sites]]
+name = "west"
+nodes = 1
+clients = 1
+
+[latency]
+local_ms = 5
+wan_ms = 10
+
+[timing]
+tick_ms = 5
+duration_ms = 4000
+heartbeat_ms = 100
+election_min_ms = 300
+election_max_ms = 600
+attempt_timeout_ms = 300
+operation_timeout_ms = 900
+
+[workload]
+operations = 60
+start_ms = 500
+keys = 2
+
+[[faults]]
+at_ms = 1000
+for_ms = 2000
+fault = "partition"
+groups = [["east"], ["west"]]
+
+[[faults]]
+at_ms = 1500
+for_ms = 500
+fault = "pause"
+target = "n2"
+
+[expect.raft]
+safety = "holds"
+because = "Only east has a majority."
+"#;
+
+/// A folder with the scenarios above in `brief.toml` and `small.toml`; commands run in it.
+pub struct Folder(TempDir);
+
+impl Folder {
+    pub fn new() -> Folder {
+        let folder = Folder(tempfile::tempdir().unwrap());
+        folder.write("brief.toml", BRIEF);
+        folder.write("small.toml", SMALL);
+        folder
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    pub fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.path(name), text).unwrap();
+    }
+
+    pub fn read(&self, name: impl AsRef<Path>) -> String {
+        std::fs::read_to_string(self.0.path().join(name)).unwrap()
+    }
+
+    /// The recorded run whose file has this name, and the digest that follows it.
+    pub fn recorded(&self, stem: &str) -> String {
+        let (folder, name) = stem.rsplit_once('/').unwrap();
+        let files = std::fs::read_dir(self.path(folder)).unwrap().map(|file| file.unwrap().file_name());
+        let files: Vec<String> = files.map(|file| file.into_string().unwrap()).collect();
+        let is_it = |file: &&String| file.strip_prefix(name).is_some_and(|rest| rest.len() == "-01234567.toml".len());
+        let found: Vec<&String> = files.iter().filter(|file| file.ends_with(".toml")).filter(is_it).collect();
+        assert_eq!(found.len(), 1, "{stem}: {files:?}");
+        format!("{folder}/{}", found[0])
+    }
+
+    pub fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(super::PROGRAM);
+        command.current_dir(self.0.path()).args(arguments.split_whitespace());
+        // The developer's own environment must not affect the tests.
+        for variable in ["SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_LOG", "CI", "NO_COLOR"] {
+            command.env_remove(variable);
+        }
+        command
+    }
+
+    pub fn run(&self, arguments: &str) -> Ran {
+        Ran::from(self.command(arguments).output().unwrap())
+    }
+}
+
+/// What a command did.
+pub struct Ran {
+    pub code: i32,
+    pub out: String,
+    pub err: String,
+}
+
+impl From<Output> for Ran {
+    fn from(output: Output) -> Ran {
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        Ran { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
+    }
+}
+
+impl Ran {
+    /// The objects on stdout; every line must be one.
+    pub fn lines(&self) -> Vec<Value> {
+        let line =
+            |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in `{line}`; {}", self.err));
+        self.out.lines().map(line).collect()
+    }
+
+    pub fn last(&self) -> Value {
+        self.lines().pop().unwrap_or_else(|| panic!("no output; {}", self.err))
+    }
+}
+
+/// The fields that the document promises, by kind of line.
+fn promised() -> BTreeMap<String, Vec<String>> {
+    let doc = include_str!("../../../../docs/COMMANDS.md");
+    let mut fields: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut inside = false;
+    for line in doc.lines() {
+        if line.starts_with("```") {
+            inside = line == "```fields";
+        } else if inside {
+            let (kind, names) = line.split_once(": ").unwrap();
+            fields.entry(kind.into()).or_default().extend(names.split_whitespace().map(String::from));
+        }
+    }
+    fields
+}
+
+pub fn missing(line: &Value) -> Vec<String> {
+    let promised = promised();
+    let kind = line["kind"].as_str().unwrap();
+    let fields = promised.get(kind).unwrap_or_else(|| panic!("{kind} is not documented"));
+    fields.iter().filter(|field| line.get(field.as_str()).is_none()).cloned().collect()
+}

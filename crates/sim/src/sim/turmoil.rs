@@ -1,0 +1,173 @@
+//! Runs a workload on turmoil, the default simulator.
+//!
+//! Each node and each client host is a turmoil host with one UDP socket. Every request and reply is a datagram on turmoil's
+//! network. Latency, partitions, crashes and restarts are turmoil's.
+//!
+//! Loss, duplication, extra delay and holds are applied before the send, by [`crate::host::link`], so that each can be recorded
+//! and shrunk. turmoil 0.7's own mechanisms do not fit: `fail_rate` drops bursts rather than single messages, `release` also
+//! repairs partitions, and its TCP does not retransmit.
+//!
+//! Faults are applied between ticks, so a fault begins up to one tick after its scheduled time.
+
+use super::course::Course;
+use super::workload::Workload;
+use super::world::World;
+use super::{Machines, SimulationError, begin};
+use crate::host::{Host, task};
+use schism_trace::HostId;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+use turmoil::Sim;
+use turmoil::net::UdpSocket;
+
+/// The UDP port of every host.
+const PORT: u16 = 7000;
+/// Datagrams that a socket may queue. turmoil silently drops the excess; a socket is drained in every tick.
+const SOCKET_CAPACITY: usize = 1 << 24;
+
+/// Runs these hosts tick by tick until the course of the run is over.
+pub fn run<W: Workload>(
+    world: &World,
+    hosts: &[Host],
+    workload: &Rc<W>,
+    mut course: Course<W>,
+    goes_on: &dyn Fn() -> Result<(), SimulationError>,
+) -> Result<Course<W>, SimulationError> {
+    let mut cluster = Cluster::new(world, hosts, &**workload);
+    loop {
+        let now = cluster.sim.elapsed();
+        if course.begin_instant(&mut cluster, now) {
+            return Ok(course);
+        }
+        goes_on()?;
+        cluster.update_partitions();
+        cluster.sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
+        course.fabric.end_tick(cluster.sim.elapsed());
+    }
+}
+
+/// The hosts of a run, as a turmoil simulation.
+struct Cluster<'a> {
+    sim: Sim<'a>,
+    /// By host id. Entry 0, the world, is not a turmoil host.
+    hosts: &'a [Host],
+    network: Rc<Network>,
+    /// For each pair of hosts `(a, b)`, whether turmoil drops messages from `a` to `b`, and from `b` to `a`.
+    partitions: BTreeMap<(HostId, HostId), (bool, bool)>,
+}
+
+/// The state that the sockets of all hosts share.
+struct Network {
+    /// By host id.
+    addresses: Vec<IpAddr>,
+    tick: Duration,
+    /// The length of the longest datagram so far, in bytes: a shorter receive buffer would truncate it.
+    max_datagram: Cell<usize>,
+}
+
+impl<'a> Cluster<'a> {
+    fn new<W: Workload>(world: &World, hosts: &'a [Host], workload: &'a W) -> Cluster<'a> {
+        let tick = tick(world);
+        let mut sim = turmoil::Builder::new()
+            .simulation_duration(Duration::MAX)
+            .tick_duration(tick)
+            .udp_capacity(SOCKET_CAPACITY)
+            .rng_seed(world.seed)
+            .build();
+        let addresses = hosts.iter().map(|host| sim.lookup(host.name())).collect();
+        let network = Rc::new(Network { addresses, tick, max_datagram: Cell::new(0) });
+        let mut partitions = BTreeMap::new();
+        for (index, host) in hosts.iter().enumerate().skip(1) {
+            let network = network.clone();
+            // turmoil calls this again at each restart, in the host's new runtime.
+            sim.host(host.name(), move || {
+                begin(host, workload);
+                network.clone().serve(host.clone())
+            });
+            for peer in &hosts[1..index] {
+                sim.set_link_latency(peer.name(), host.name(), host.fabric().one_way(peer.id(), host.id()));
+                partitions.insert((peer.id(), host.id()), (false, false));
+            }
+        }
+        Cluster { sim, hosts, network, partitions }
+    }
+
+    /// Makes turmoil's links match the active faults. Faults overlap, so the end of one need not repair a link.
+    fn update_partitions(&mut self) {
+        let Cluster { sim, hosts, network, partitions } = self;
+        hosts[0].fabric().with_active(|active| {
+            for (&(a, b), current) in partitions {
+                let wanted = (active.link(a, b).cut, active.link(b, a).cut);
+                if std::mem::replace(current, wanted) == wanted {
+                    continue;
+                }
+                let (a, b) = (network.addresses[a.index()], network.addresses[b.index()]);
+                sim.repair(a, b);
+                match wanted {
+                    (true, true) => sim.partition(a, b),
+                    (true, false) => sim.partition_oneway(a, b),
+                    (false, true) => sim.partition_oneway(b, a),
+                    (false, false) => {}
+                }
+            }
+        });
+    }
+}
+
+impl Machines for Cluster<'_> {
+    fn kill(&mut self, id: HostId) {
+        let host = &self.hosts[id.index()];
+        task::inside(host, || self.sim.crash(host.name()));
+    }
+
+    fn start(&mut self, id: HostId) {
+        self.sim.bounce(self.hosts[id.index()].name());
+    }
+}
+
+impl Network {
+    /// Sends and receives the datagrams of a host until it crashes. Like a kernel, it keeps working while the host's process is
+    /// paused, so its tasks are not started with [`Host::spawn`].
+    async fn serve(self: Rc<Self>, host: Host) -> turmoil::Result {
+        let socket = Rc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?);
+        let sender = tokio::task::spawn_local(self.clone().send(host.clone(), socket.clone()));
+        let receiver = tokio::task::spawn_local(self.receive(host, socket));
+        let Err(error) = tokio::select! {
+            biased;
+            result = sender => result?,
+            result = receiver => result?,
+        };
+        Err(error.into())
+    }
+
+    async fn send(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<Infallible> {
+        loop {
+            let (to, datagram) = host.fabric().next_datagram(host.id(), self.tick).await;
+            self.max_datagram.set(self.max_datagram.get().max(datagram.len()));
+            socket.send_to(&datagram, SocketAddr::new(self.addresses[to.index()], PORT)).await?;
+        }
+    }
+
+    async fn receive(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<Infallible> {
+        let mut buffer = Vec::new();
+        loop {
+            socket.readable().await?;
+            buffer.resize(self.max_datagram.get(), 0);
+            let (length, source) = socket.try_recv_from(&mut buffer)?;
+            let from = self.addresses.iter().position(|address| *address == source.ip()).expect("a host sent it");
+            host.fabric().receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
+        }
+    }
+}
+
+/// The longest tick of at most `world.tick_ms` that divides every latency. turmoil delivers only at the start of a tick; with
+/// this tick a datagram always reaches its socket in the tick in which it is due.
+fn tick(world: &World) -> Duration {
+    let divides_all = |ms: &u64| world.latency_ns.iter().all(|ns| ns.is_multiple_of(ms * 1_000_000));
+    Duration::from_millis((1..=world.tick_ms).rev().find(divides_all).unwrap_or(1))
+}

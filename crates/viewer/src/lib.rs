@@ -1,0 +1,13 @@
+//! Presentation of traces: the HTML viewer, and text for terminals.
+//!
+//! * [`page`]: the viewer as one self-contained HTML file. [`columns`]: the encoding of its data.
+//! * [`words`]: the wording of each kind of event. [`event`]: an event as one line of text.
+//! * [`style`]: colour, character set and line width.
+
+pub mod columns;
+pub mod event;
+pub mod page;
+pub mod style;
+pub mod words;
+
+pub use style::Style;

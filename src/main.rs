@@ -1,7 +1,0 @@
-//! The `schism` command.
-
-use schism::cli::{self, Elsewhere};
-
-fn main() -> std::process::ExitCode {
-    cli::main::<Elsewhere>()
-}
