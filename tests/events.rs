@@ -1,9 +1,11 @@
 //! Trace events as text.
 
 use schism::kv::Key;
+use schism::kv::Tag;
 use schism::report::sample;
 use schism::trace::*;
 use schism::trace::{LogPosition, MessageId, MessageKind, Role, Scope, What};
+use schism_viewer::columns::variant;
 use schism_viewer::event::*;
 
 #[test]

@@ -94,7 +94,7 @@ pub fn hang(lead: &str, text: &str, indent: usize) -> String {
 }
 
 /// ` on turmoil`, to follow the seed in a title; empty if no simulator ran it.
-pub fn on(simulator: Option<crate::run::Simulator>) -> String {
+pub fn on(simulator: Option<impl std::fmt::Display>) -> String {
     simulator.map_or(String::new(), |simulator| format!(" on {simulator}"))
 }
 

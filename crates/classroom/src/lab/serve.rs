@@ -20,7 +20,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use schism::report::page;
+use schism_viewer::page;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;

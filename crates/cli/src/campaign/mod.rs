@@ -15,7 +15,7 @@ use schism::shrink::Signature;
 use schism::sweep::rates::Power;
 use schism_viewer::style::count;
 use serde::{Deserialize, Serialize};
-pub use summary::{PROFILE, Spread, Summary};
+pub use summary::Summary;
 
 /// What a sweep found.
 #[derive(Debug)]

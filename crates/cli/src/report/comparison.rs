@@ -10,7 +10,6 @@ use schism::run::{Comparison, Difference, Liveness, Outage, Outcome, Run, Served
 use schism::scenario::Site;
 use schism::trace::Trace;
 use schism_viewer::style::{Style, Tone, WIDTH, broken_name, count, on, seconds, wrap};
-use std::collections::BTreeMap;
 
 /// Columns for the names of the rows.
 const LABEL: usize = 30;
@@ -392,7 +391,7 @@ mod tests {
         scenario.expect.get_mut("raft").unwrap().safety = schism::scenario::Safety::SplitBrain;
         let comparison = judge(&scenario, vec![sample::run(&scenario, "raft", 7)]);
         assert!(!comparison.as_expected);
-        let text = super::evidence(&comparison, false, Style::PLAIN);
+        let text = super::comparison(&comparison, false, Style::PLAIN);
         assert!(text.contains("Not as expected: raft was to show a certified split-brain"), "{text}");
         assert!(text.contains("pass, not expected"), "{text}");
     }

@@ -24,7 +24,7 @@ impl Pulse {
     }
 
     /// The hosts begin another step.
-    pub(crate) fn begin_step(&self) {
+    pub fn begin_step(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
