@@ -1,5 +1,7 @@
 //! All integration tests, one binary: openraft is monomorphised once.
 
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "the services under test are ordinary tokio code")]
+
 #[cfg(not(tokio_unstable))]
 compile_error!(
     "the tests must be built with `--cfg tokio_unstable`, or no seed replays. The repository's .cargo/config.toml \

@@ -1,20 +1,24 @@
-# What takes long, or installs a lot: campaigns on Slurm, Kubernetes and GitHub Actions, every program of the course, and many seeds.
+# The checks of .ci/full, one job each, and long runs with new seeds every night.
 name: nightly
 on:
   schedule: [{ cron: "17 3 * * *" }]
   workflow_dispatch:
+permissions:
+  contents: read
 jobs:
-  deploy:
+  full:
+    strategy:
+      fail-fast: false
+      matrix:
+        check: [lints, platforms, package, examples, pages, languages, stores, deploy]
     runs-on: ubuntu-latest
+    env:
+      CHROMIUM: /usr/bin/google-chrome
     steps:
       - uses: actions/checkout@v4
-      - run: cargo build --locked
-      - run: tests/deploy/run
-  course:
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v4
-      - run: SCHISM_COURSE=1 cargo test --locked --package schism-nodes course
+      - run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
+      # As root, because some checks install and start servers.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/full ${{ matrix.check }}
   seeds:
     runs-on: ubuntu-latest
     steps:

@@ -1,20 +1,19 @@
-//! For examples that keep tests which must fail: those are ignored, and another test runs them.
+//! Support for tests that must fail: they are ignored, and another test in the same binary runs them.
 
 use std::process::Command;
 
-/// What an ignored test of a test target says when it fails, as it must.
-pub fn failure(target: &str, test: &str) -> String {
-    let mut command = Command::new(env!("CARGO"));
-    command.args(["test", "--test", target, "--", "--ignored", "--exact", test]);
-    command.current_dir(env!("CARGO_MANIFEST_DIR"));
+/// Runs an ignored test of this binary, asserts that it reports a failing seed, and returns its output.
+pub fn failure(test: &str) -> String {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--ignored", "--exact", test]);
     for variable in ["CI", "SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_REPLAY"] {
         command.env_remove(variable);
     }
-    // It matters only that the test fails, so the failure is not shrunk.
+    // Only the failure matters, so it is not shrunk.
     command.env("SCHISM_SHRINK", "0");
-    let output = command.output().expect("cargo runs, for it runs this");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(!output.status.success(), "`{test}` passes:\n{said}\n{}", String::from_utf8_lossy(&output.stderr));
-    assert!(said.contains(&format!("{test} fails under seed")), "{said}");
-    said
+    let output = command.output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(!output.status.success(), "`{test}` passes:\n{report}\n{}", String::from_utf8_lossy(&output.stderr));
+    assert!(report.contains(&format!("{test} fails under seed")), "{report}");
+    report
 }

@@ -2,7 +2,7 @@
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// The module path of a source file: `src/fault/mod.rs` is `fault`, `src/fault/fold.rs` is `fault/fold`,
+/// The module path of a source file: `src/run/mod.rs` is `run`, `src/run/plan.rs` is `run/plan`,
 /// `crates/nodes/src/child.rs` is `nodes/child`.
 pub fn module(file: &str) -> String {
     let path = file.trim_start_matches("crates/").trim_start_matches("src/").replacen("/src/", "/", 1);
@@ -90,7 +90,7 @@ pub fn internal(file: &str, path: &[String]) -> Option<String> {
         first if root(file, first).is_some() => {
             base = root(file, first).filter(|root| !root.is_empty()).into_iter().collect();
         }
-        // A re-export of a child module that has a floor of its own.
+        // A re-export of a child module that has a layer of its own.
         _ if file.ends_with("/mod.rs") && path.len() > 1 => base.push(&path[0]),
         _ => return None,
     }

@@ -1,33 +1,25 @@
-//! The code keeps to what `docs/ARCHITECTURE.md` states: the direction of imports, the deliberate absences,
-//! no circle between files, no stray or dead files, no file or function too long to hold in the head, no path in the docs
-//! that does not exist.
+//! Checks the code against `docs/ARCHITECTURE.md`: layers, forbidden dependencies, import cycles, unreachable files, and paths
+//! in the documentation. Other lints are clippy's (`clippy.toml`).
 //!
-//! Each check takes a tree of files, so that each can be fed a violation below.
+//! Each check takes a tree of files, so that the tests below can give it a violation.
 
-mod circles;
+mod cycles;
 mod imports;
-mod lengths;
 
-use circles::circles;
+use cycles::cycles;
 use imports::{internal, module, paths};
-use lengths::long_functions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-
-/// Longest file, in lines.
-const LINES: usize = 600;
-/// Names that say nothing.
-const EMPTY_WORDS: [&str; 7] = ["util", "utils", "common", "helper", "helpers", "manager", "misc"];
 
 /// The text files of a repository, by path with forward slashes.
 type Tree = BTreeMap<String, String>;
 
 /// What the architecture states, as far as a machine can hold code to it.
 struct Rules {
-    /// From the top; each floor's entries are groups of folders that see each other.
-    floors: Vec<Vec<Vec<String>>>,
+    /// From the top; each layer's entries are groups of folders that see each other.
+    layers: Vec<Vec<Vec<String>>>,
     /// (folders, whether they are the only ones that may, names).
-    absences: Vec<(Vec<String>, bool, Vec<String>)>,
+    forbidden: Vec<(Vec<String>, bool, Vec<String>)>,
     toplevel: BTreeSet<String>,
 }
 
@@ -47,30 +39,29 @@ impl Rules {
             let (folders, names) = line.split_once(": ").unwrap_or_else(|| panic!("`folder: names` in `{line}`"));
             match folders.strip_prefix("only ") {
                 Some(folders) => (words(folders), true, words(names)),
-                None if folders == "nobody" => (Vec::new(), true, words(names)),
                 None => (words(folders), false, words(names)),
             }
         };
         Rules {
-            floors: fenced(doc, "floors").map(|line| line.split_whitespace().map(group).collect()).collect(),
-            absences: fenced(doc, "absences").map(absence).collect(),
+            layers: fenced(doc, "layers").map(|line| line.split_whitespace().map(group).collect()).collect(),
+            forbidden: fenced(doc, "forbidden").map(absence).collect(),
             toplevel: fenced(doc, "toplevel").flat_map(words).collect(),
         }
     }
 
-    /// Floor and group of a module path such as `fault/generate`: those of its longest listed prefix.
+    /// Layer and group of a module path such as `fault/generate`: those of its longest listed prefix.
     fn place(&self, module: &str) -> Option<(usize, usize)> {
         let mut best: Option<(usize, usize, usize)> = None;
-        for (floor, groups) in self.floors.iter().enumerate() {
+        for (layer, groups) in self.layers.iter().enumerate() {
             for (group, folders) in groups.iter().enumerate() {
                 for folder in folders.iter().filter(|folder| is_within(module, folder)) {
                     if best.is_none_or(|(length, ..)| folder.len() > length) {
-                        best = Some((folder.len(), floor, group));
+                        best = Some((folder.len(), layer, group));
                     }
                 }
             }
         }
-        best.map(|(_, floor, group)| (floor, group))
+        best.map(|(_, layer, group)| (layer, group))
     }
 }
 
@@ -101,7 +92,7 @@ fn wrong_imports(tree: &Tree, rules: &Rules) -> Vec<String> {
             if file.ends_with("/lib.rs") {
                 continue;
             }
-            wrong.push(format!("{file} has no floor in docs/ARCHITECTURE.md"));
+            wrong.push(format!("{file} has no layer in docs/ARCHITECTURE.md"));
             continue;
         };
         for path in paths(code) {
@@ -111,7 +102,7 @@ fn wrong_imports(tree: &Tree, rules: &Rules) -> Vec<String> {
                 Some(there) if there == own || there.0 > own.0 => {}
                 Some(_) => wrong.push(format!("{file} imports {target}, which is not below it")),
                 None if stated && target.contains('/') => {
-                    wrong.push(format!("{file} imports {target}, which has no floor"))
+                    wrong.push(format!("{file} imports {target}, which has no layer"))
                 }
                 None => {}
             }
@@ -134,7 +125,7 @@ fn wrong_names(tree: &Tree, rules: &Rules) -> Vec<String> {
             })
             .flatten()
             .collect();
-        for (folders, only, names) in &rules.absences {
+        for (folders, only, names) in &rules.forbidden {
             if folders.iter().any(|folder| is_within(&own, folder)) == *only {
                 continue;
             }
@@ -155,7 +146,7 @@ fn dead_files(tree: &Tree) -> Vec<String> {
     let declares = |parent: &str, name: &str| {
         let code = tree.get(parent)?;
         let line = |line: &str| {
-            let line = line.trim().trim_start_matches("pub ").trim_start_matches("pub(crate) ");
+            let line = line.trim().trim_start_matches("pub ").trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ");
             line.strip_prefix("mod ")
                 .is_some_and(|rest| rest.starts_with(name) && rest[name.len()..].starts_with([';', ' ']))
         };
@@ -172,43 +163,13 @@ fn dead_files(tree: &Tree) -> Vec<String> {
         ];
         !parents.iter().any(|parent| declares(parent, name).is_some())
     };
-    let roots = ["/lib.rs", "/main.rs", "src/lab/engine.rs", "tests/split_brain.rs"];
+    let roots = ["/lib.rs", "/main.rs", "src/lab/engine.rs", "tests/split_brain.rs", "/build.rs", "/benches/check.rs"];
     tree.keys()
         .filter(|file| file.ends_with(".rs") && ["src/", "tests/", "crates/"].iter().any(|top| file.starts_with(top)))
         .filter(|file| !roots.iter().any(|root| file.ends_with(root)))
         .filter(dead)
         .map(|file| format!("{file} is not declared by any `mod`"))
         .collect()
-}
-
-/// Files too long, and names that say nothing.
-fn style(tree: &Tree) -> Vec<String> {
-    let mut wrong = Vec::new();
-    for (file, code) in tree.iter().filter(|(file, _)| file.ends_with(".rs")) {
-        let lines = code.lines().count();
-        if lines > LINES {
-            wrong.push(format!("{file} has {lines} lines"));
-        }
-        let parts = file.trim_end_matches(".rs").split(['/', '_']).map(str::to_lowercase);
-        let types =
-            code.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| word.starts_with(char::is_uppercase));
-        let empty = |word: &str| EMPTY_WORDS.iter().find(|empty| word.to_lowercase().ends_with(*empty)).is_some();
-        wrong.extend(
-            parts.filter(|part| EMPTY_WORDS.contains(&part.as_str())).map(|part| format!("{file} is named `{part}`")),
-        );
-        let named: BTreeSet<&str> = types.filter(|word| empty(word) && word.chars().any(char::is_lowercase)).collect();
-        let defined = |word: &&str| {
-            ["struct", "enum", "trait", "type"].iter().any(|kind| code.contains(&format!("{kind} {word}")))
-        };
-        wrong.extend(
-            named
-                .into_iter()
-                .filter(|_| is_source(file))
-                .filter(defined)
-                .map(|word| format!("{file} defines `{word}`")),
-        );
-    }
-    wrong
 }
 
 /// Paths that the docs name and that do not exist.
@@ -278,9 +239,7 @@ fn the_repository_is_as_the_architecture_says() {
     let mut wrong = wrong_imports(&tree, &rules);
     wrong.extend(wrong_names(&tree, &rules));
     wrong.extend(dead_files(&tree));
-    wrong.extend(circles(&tree));
-    wrong.extend(long_functions(&tree));
-    wrong.extend(style(&tree));
+    wrong.extend(cycles(&tree));
     wrong.extend(missing_paths(&tree, &rules));
     wrong.extend(stray_files(top.into_iter(), &rules));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -290,21 +249,20 @@ fn the_repository_is_as_the_architecture_says() {
 fn with(file: &str, code: &str) -> Vec<String> {
     let rules = rules(&repository().0);
     let tree = Tree::from([(file.to_string(), code.to_string())]);
-    [wrong_imports(&tree, &rules), wrong_names(&tree, &rules), style(&tree)].concat()
+    [wrong_imports(&tree, &rules), wrong_names(&tree, &rules)].concat()
 }
 
 #[test]
 fn an_import_that_goes_up_or_sideways_is_found() {
     for (file, code) in [
-        ("src/kv/store.rs", "use crate::history::History;"),
-        ("src/kv/store.rs", "use crate::trace::HostId;"),
-        ("src/report/json.rs", "fn f() { crate::cli::main() }"),
-        ("src/report/json.rs", "use crate::sweep::Summary;"),
-        ("src/check/mod.rs", "use crate::{kv::Key, run::{Options, run}};"),
-        ("src/fault/model.rs", "use super::generate::nemesis;"),
-        ("src/fault/mod.rs", "pub use generate::nemesis;"),
-        ("src/host/mod.rs", "fn f() { println(crate::sim::world()) }"),
-        ("src/scenario/mod.rs", "fn f() { assert!(crate::check::x()) }"),
+        ("src/kv/store.rs", "use crate::scenario::Scenario;"),
+        ("src/report/json.rs", "fn f() { crate::harness::main() }"),
+        ("src/report/json.rs", "use crate::sweep::Pool;"),
+        ("src/scenario/mod.rs", "use crate::{kv::Key, run::{Options, run}};"),
+        ("crates/check/src/history/mod.rs", "use crate::linearizability::check;"),
+        ("crates/sim/src/fault/model.rs", "use super::generate::nemesis;"),
+        ("crates/sim/src/fault/mod.rs", "pub use generate::nemesis;"),
+        ("crates/sim/src/host/mod.rs", "fn f() { assert!(crate::sim::world()) }"),
         ("src/attic/mod.rs", "fn f() {}"),
     ] {
         assert!(!with(file, code).is_empty(), "{file}: {code}");
@@ -314,14 +272,13 @@ fn an_import_that_goes_up_or_sideways_is_found() {
 #[test]
 fn an_import_that_goes_down_or_stands_in_a_test_is_fine() {
     for (file, code) in [
-        ("src/check/mod.rs", "use crate::{kv::Key, history::History};"),
-        ("src/trace/event.rs", "use crate::kv::Key;"),
-        ("src/fault/generate.rs", "use super::model::Fault;"),
+        ("src/clients/mod.rs", "use crate::{kv::Key, history::History};"),
+        ("crates/sim/src/fault/generate.rs", "use super::model::Fault;"),
         ("src/kv/store.rs", "#[cfg(test)]\nmod tests { use crate::run::run; }"),
         ("src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
         ("src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),
-        ("src/check/lost_write/tests.rs", "use crate::run::run;"),
-        ("src/cli/run.rs", "use schism::run::run; use super::exit::Exit;"),
+        ("src/systems/quorum/tests.rs", "use crate::run::run;"),
+        ("crates/cli/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
     ] {
         assert_eq!(with(file, code), Vec::<String>::new(), "{file}: {code}");
     }
@@ -330,16 +287,13 @@ fn an_import_that_goes_down_or_stands_in_a_test_is_fine() {
 #[test]
 fn a_name_that_must_be_absent_is_found() {
     for (file, code) in [
-        ("src/check/mod.rs", "use crate::systems::System;"),
-        ("src/check/mod.rs", "use openraft::Vote;"),
-        ("src/history/mod.rs", "use crate::fault::model::Fault;"),
+        ("src/systems/mod.rs", "use crate::check::Violation;"),
+        ("src/run/mod.rs", "use openraft::Vote;"),
+        ("src/systems/mod.rs", "use crate::fault::model::Fault;"),
         ("src/systems/dual_primary/mod.rs", "use tokio::{net::TcpStream, time::sleep};"),
         ("src/systems/dual_primary/mod.rs", "use openraft::Raft;"),
-        ("src/sim/mod.rs", "fn f() { std::time::SystemTime::now(); }"),
-        ("src/run/mod.rs", "use std::collections::{BTreeMap, HashMap};"),
-        ("src/host/task.rs", "fn f() { tokio::spawn(async {}); }"),
         ("src/run/mod.rs", "fn f() { println!(\"x\"); }"),
-        ("src/sim/boot.rs", "use crate::kv::Key;"),
+        ("crates/sim/src/sim/boot.rs", "use schism_trace::kv::Key;"),
         ("src/clients/client.rs", "fn f() { std::env::var(\"X\"); }"),
     ] {
         assert!(!with(file, code).is_empty(), "{file}: {code}");
@@ -348,24 +302,16 @@ fn a_name_that_must_be_absent_is_found() {
 }
 
 #[test]
-fn long_files_and_empty_names_are_found() {
-    assert!(!with("src/kv/store.rs", &"\n".repeat(LINES + 1)).is_empty());
-    assert!(!with("src/kv/key_utils.rs", "").is_empty());
-    assert!(!with("src/kv/store.rs", "struct SessionManager;").is_empty());
-    assert_eq!(with("src/kv/store.rs", "struct Session;"), Vec::<String>::new());
-}
-
-#[test]
-fn circles_between_files_are_found() {
+fn cycles_between_files_are_found() {
     let tree = |files: &[(&str, &str)]| files.iter().map(|(file, code)| (file.to_string(), code.to_string())).collect();
-    let circle: Tree = tree(&[
+    let cycle: Tree = tree(&[
         ("src/a/mod.rs", "pub mod one; pub mod two; mod three; pub use three::Three;"),
         ("src/a/one.rs", "use super::two::Two;"),
         ("src/a/two.rs", "use super::Three;"),
         ("src/a/three.rs", "fn f() { crate::a::one::g() }"),
         ("src/a/four.rs", "use super::one; use super::F;"),
     ]);
-    let found = circles(&circle);
+    let found = cycles(&cycle);
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(["one", "two", "three"].iter().all(|name| found[0].contains(&format!("src/a/{name}.rs"))), "{found:?}");
     assert!(!found[0].contains("four"), "{found:?}");
@@ -374,15 +320,7 @@ fn circles_between_files_are_found() {
         ("src/a/one.rs", "use super::A; use super::super::b::B;"),
         ("src/b.rs", "#[cfg(test)]\nmod tests { use crate::a::one::g; }"),
     ]);
-    assert_eq!(circles(&line), Vec::<String>::new(), "a folder is its mod.rs, and tests may import anything");
-}
-
-#[test]
-fn long_functions_are_found() {
-    let of = |lines: usize| format!("impl A {{\n    fn long(&self) -> u8 {{\n{}    }}\n}}\n", "\n".repeat(lines - 2));
-    let found = |lines| long_functions(&Tree::from([("src/kv/store.rs".to_string(), of(lines))]));
-    assert_eq!(found(lengths::LINES), Vec::<String>::new());
-    assert_eq!(found(lengths::LINES + 1), ["src/kv/store.rs:2: `long` has 71 lines"]);
+    assert_eq!(cycles(&line), Vec::<String>::new(), "a folder is its mod.rs, and tests may import anything");
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! A lock has one holder, whatever the network does.
 
+#[path = "../../failing/mod.rs"]
+mod failing;
+
 use lock::Mistake;
 use lock::acceptor::Acceptor;
 use lock::messages::{Request, Standing};
@@ -203,19 +206,28 @@ fn a_lock_has_one_holder_behind_tonics_own_server() -> Locks {
 }
 
 #[schism::test(scenario = "sims/locks.toml", seeds = 20, isolation = "thread")]
-#[ignore = "fails: `tests/finds.rs` shows what it says"]
+#[ignore = "fails on purpose"]
 fn granted_by_one_node_alone() -> Locks {
     Locks::with(Some(Mistake::GrantedAlone))
 }
 
 #[schism::test(scenario = "sims/locks.toml", seeds = 20, isolation = "thread")]
-#[ignore = "fails: `tests/finds.rs` shows what it says"]
+#[ignore = "fails on purpose"]
 fn forgotten_by_a_node_that_restarts() -> Locks {
     Locks::with(Some(Mistake::Forgets))
 }
 
 #[schism::test(scenario = "sims/locks.toml", seeds = 20, isolation = "thread")]
-#[ignore = "fails: `tests/finds.rs` shows what it says"]
+#[ignore = "fails on purpose"]
 fn released_by_whoever_held_it_before() -> Locks {
     Locks::with(Some(Mistake::ReleasesAnyones))
+}
+
+#[test]
+fn every_mistake_is_found() {
+    for test in ["granted_by_one_node_alone", "forgotten_by_a_node_that_restarts", "released_by_whoever_held_it_before"]
+    {
+        let report = failing::failure(test);
+        assert!(report.contains("linearizability"), "{report}");
+    }
 }

@@ -1,5 +1,8 @@
 //! The store under chaos.
 
+#[path = "../../failing/mod.rs"]
+mod failing;
+
 use omnipaxos::messages::Message;
 use omnipaxos_kv::kv::{Ask, Command, Told};
 use omnipaxos_kv::node::{Node, Reads, Reply};
@@ -178,13 +181,13 @@ fn reads_through_the_log_are_never_stale() -> Nodes {
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5, isolation = "thread")]
-#[ignore = "fails: `tests/finds.rs` shows what it says"]
+#[ignore = "fails on purpose"]
 fn reads_of_any_node() -> Nodes {
     Nodes::new(Reads::Local, true)
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 20, isolation = "thread")]
-#[ignore = "fails: `tests/finds.rs` shows what it says"]
+#[ignore = "fails on purpose"]
 fn storage_in_memory() -> Nodes {
     Nodes::new(Reads::Decided, false)
 }
@@ -202,4 +205,15 @@ async fn a_node_alone_decides_nothing(cluster: Cluster<Nodes>) -> Result<(), Una
     cluster.sleep(Duration::from_secs(1)).await;
     assert_eq!(cluster.call("n1", Op::Get { key: Key(1) }).await?, Response::Value(Some(11)));
     Ok(())
+}
+
+#[test]
+fn a_read_of_one_node_alone_is_stale() {
+    let report = failing::failure("reads_of_any_node");
+    assert!(report.contains("linearizability"), "{report}");
+}
+
+#[test]
+fn what_was_promised_in_memory_is_lost_with_it() {
+    failing::failure("storage_in_memory");
 }

@@ -1,6 +1,9 @@
 //! An application on openraft 0.10 under chaos. The store is openraft's own; around it are the two wrappers that have Raft's invariants
 //! checked. The network takes its sockets from schism.
 
+#[path = "../../failing/mod.rs"]
+mod failing;
+
 use openraft::alias::{SnapshotMetaOf, SnapshotOf, VoteOf};
 use openraft::errors::{ClientWriteError, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
@@ -198,7 +201,13 @@ fn every_invariant_holds() -> Nodes {
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5)]
-#[ignore = "fails: `tests/finds.rs` shows what it says"]
+#[ignore = "fails on purpose"]
 fn the_log_is_lost_with_the_process() -> Nodes {
     Nodes { forgets_log: true, ..Nodes::default() }
+}
+
+#[test]
+fn a_log_that_is_lost_with_the_process_is_found() {
+    let report = failing::failure("the_log_is_lost_with_the_process");
+    assert!(report.contains("storage_contract"), "{report}");
 }

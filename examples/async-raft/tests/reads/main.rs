@@ -1,5 +1,7 @@
 //! Linearizable reads, as async-raft and openraft promise them.
 
+#[path = "../../../failing/mod.rs"]
+mod failing;
 mod after;
 mod before;
 
@@ -131,4 +133,10 @@ fn async_raft_0_6() -> Nodes<before::Node> {
 #[schism::test(scenario = "sims/deposed.toml")]
 fn openraft_0_7() -> Nodes<after::Node> {
     Nodes::default()
+}
+
+#[test]
+fn an_acknowledged_write_is_not_seen() {
+    let report = failing::failure("async_raft_0_6");
+    assert!(report.contains("linearizability"), "{report}");
 }

@@ -1,0 +1,53 @@
+# Builds the commands for a tag such as v0.1.0, and attaches them to a draft release.
+name: release
+on:
+  push:
+    tags: ["v[0-9]*"]
+permissions:
+  contents: read
+defaults:
+  run:
+    shell: bash
+jobs:
+  build:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: ubuntu-22.04, target: x86_64-unknown-linux-gnu, crates: cli classroom experiments nodes real }
+          - { os: macos-latest, target: aarch64-apple-darwin, crates: cli classroom nodes }
+          - { os: windows-latest, target: x86_64-pc-windows-msvc, crates: cli classroom }
+    runs-on: ${{ matrix.os }}
+    env:
+      CRATES: ${{ matrix.crates }}
+      NAME: schism-${{ github.ref_name }}-${{ matrix.target }}
+    steps:
+      - uses: actions/checkout@v4
+      - name: Build
+        run: |
+          for crate in $CRATES; do
+            cargo install --locked --no-track --path "crates/$crate" --root "$NAME" --target-dir target
+          done
+      - name: Check that a seed replays on this platform
+        run: '"$NAME/bin/schism" run split-brain --system raft --seed 7 --check-determinism'
+      - name: Archive
+        run: |
+          cp CHANGELOG.md LICENSE-APACHE LICENSE-MIT README.md "$NAME"
+          tar -czf "$NAME.tar.gz" "$NAME"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ env.NAME }}
+          path: ${{ env.NAME }}.tar.gz
+  publish:
+    needs: build
+    runs-on: ubuntu-latest
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          merge-multiple: true
+      - env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." ./*.tar.gz
