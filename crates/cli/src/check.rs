@@ -86,6 +86,9 @@ struct Sofar {
 impl Check {
     /// Checks one file after another. One that cannot be read keeps no other from being judged.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+        if let Some((name, tool)) = modelled::UNSUPPORTED.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
+            return Err(Failure::Usage(format!("the model {name} is not supported: check such histories with {tool}")));
+        }
         self.spares_its_input()?;
         let summary = Summary { files: self.files.len(), violations: 0, unknown: 0, refused: 0, operations: 0 };
         let mut sofar = Sofar { summary, proven: true, unwritten: Unwritten::default(), drawn: None };

@@ -22,11 +22,16 @@ const TOLD: usize = 3;
 /// The longest value of an operation that is written out, in letters.
 const WIDEST: usize = 36;
 
+/// Well-known models that are not supported, each with the tool that checks it.
+pub const UNSUPPORTED: [(&str, &str); 2] =
+    [("rw-register", "Elle (github.com/jepsen-io/elle)"), ("kafka", "Maelstrom (github.com/jepsen-io/maelstrom)")];
+
 /// The names of all models.
 pub fn names() -> PossibleValuesParser {
     let register = PossibleValue::new("register").help("registers, each with a key");
     let others = MODELS.iter().map(|model| PossibleValue::new(model.name).help(model.object));
-    std::iter::once(register).chain(others).collect::<Vec<_>>().into()
+    let unsupported = UNSUPPORTED.map(|(name, _)| PossibleValue::new(name).hide(true));
+    std::iter::once(register).chain(others).chain(unsupported).collect::<Vec<_>>().into()
 }
 
 /// What a history is judged as, if that is no register: what somebody has named, or what leaves no doubt.

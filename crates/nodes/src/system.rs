@@ -28,6 +28,9 @@ pub enum NoProgram {
     /// There is no such service.
     #[error("there is no service `{0}`; the services are {names}", names = Service::names().join(", "))]
     Service(String),
+    /// A workload of Maelstrom's that has no checker here.
+    #[error("the workload `{0}` is not supported: run it with Maelstrom (github.com/jepsen-io/maelstrom)")]
+    Unsupported(String),
     /// Quotes do not match.
     #[error("the quotes in `{0}` do not match")]
     Quotes(String),
@@ -75,7 +78,10 @@ pub fn named(name: &str) -> Result<System, NoProgram> {
         IN_REAL_TIME => Pace::RealTime,
         _ => return Err(NoProgram::NotOne),
     };
-    let unknown = |service: &str| NoProgram::Service(service.to_owned());
+    let unknown = |service: &str| match service {
+        "kafka" | "txn-rw-register" => NoProgram::Unsupported(service.to_owned()),
+        _ => NoProgram::Service(service.to_owned()),
+    };
     let service = service.map(|name| name.parse().map_err(|_| unknown(name))).transpose()?;
     system(command, service.unwrap_or_default(), pace)
 }

@@ -1,4 +1,4 @@
-"""Transactions on lists (`txn-list-append`) or registers (`txn-rw-register`), replicated by raft.py: a whole transaction is one
+"""Transactions on lists (`txn-list-append`), replicated by raft.py: a whole transaction is one
 entry of the log, and takes effect when that is applied. So transactions happen one after the other, in the order of the log:
 strict serializability.
 
@@ -16,10 +16,8 @@ def run(state, steps):
     for kind, key, value in steps:
         if kind == "r":
             value = copy(state.get(str(key)))
-        elif kind == "append":
-            state.setdefault(str(key), []).append(value)
         else:
-            state[str(key)] = value
+            state.setdefault(str(key), []).append(value)
         answered.append([kind, key, value])
     return {"type": "txn_ok", "txn": answered}
 

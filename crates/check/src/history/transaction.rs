@@ -1,4 +1,4 @@
-//! Transactions on lists, reads of whole lists and appends to them, several of them in one step; and the same on registers.
+//! Transactions on lists, reads of whole lists and appends to them, several of them in one step.
 //! And what their store promises about the order in which they seem to happen.
 
 use schism_trace::kv::{Key, Op, Value};
@@ -44,35 +44,6 @@ impl Micro {
     /// Whether it changes a list.
     pub fn is_append(&self) -> bool {
         matches!(self, Micro::Append { .. })
-    }
-}
-
-/// One step of a transaction on registers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
-    /// Read a key.
-    Read {
-        /// The key.
-        key: Key,
-        /// What it held; nothing until then, and if it held nothing.
-        value: Option<Value>,
-    },
-    /// Set a key.
-    Write {
-        /// The key.
-        key: Key,
-        /// The value: no other write to this key has it.
-        value: Value,
-    },
-}
-
-impl From<Micro> for Step {
-    /// The same step on a register: an append is a write.
-    fn from(micro: Micro) -> Step {
-        match micro {
-            Micro::Read { key, .. } => Step::Read { key, value: None },
-            Micro::Append { key, value } => Step::Write { key, value },
-        }
     }
 }
 

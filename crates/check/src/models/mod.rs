@@ -11,11 +11,9 @@ mod log;
 mod mutex;
 mod order;
 mod queue;
-mod rw_register;
 mod set;
 #[cfg(test)]
 mod tests;
-mod transactions;
 mod versioned_register;
 
 use super::linearizability::Budget;
@@ -33,7 +31,6 @@ pub static MODELS: &[Model] = &[
     mutex::MODEL,
     bank::MODEL,
     list_append::MODEL,
-    rw_register::MODEL,
 ];
 
 /// What a history is judged as.

@@ -43,9 +43,8 @@ fn drawn(real: &mut dyn Real, seed: u64) -> RawHistory {
         let (line, process) = (at as usize + 1, at as u32);
         history.operations.push(RawOperation { line, process, f, key: None, asked, told, ending, start_ns, end_ns });
     }
-    let tells = |operation: &RawOperation| {
-        operation.ending == Ending::Ok && !matches!(&*operation.f, "add" | "enqueue" | "txn")
-    };
+    let tells =
+        |operation: &RawOperation| operation.ending == Ending::Ok && !matches!(&*operation.f, "add" | "enqueue");
     for _ in 0..if random.random() { 9 } else { 0 } {
         let count = history.operations.len();
         let from = history.operations[random.random_range(0..count)].clone();
@@ -243,49 +242,4 @@ impl Real for Versioned {
 fn registers_with_versions_are_judged_as_by_search() {
     let register = |_| -> Box<dyn Real> { Box::<Versioned>::default() };
     agree(register, versioned_register::MODEL.judge, versioned_register::searched);
-}
-
-/// Registers with names, all in one. If it lies, every fifth read is of an older value.
-#[derive(Default)]
-struct Registers {
-    written: BTreeMap<i64, Vec<Edn>>,
-    next: i64,
-    lies: bool,
-}
-
-impl Real for Registers {
-    fn ask(&mut self, random: &mut Stream) -> (&'static str, Edn) {
-        let steps = 1 + self.next % 3;
-        let mut step = |_| {
-            self.next += 1;
-            let key = Edn::Integer(random.random_range(0..3));
-            let (name, value) = if random.random() { ("w", Edn::Integer(self.next)) } else { ("r", Edn::Nil) };
-            Edn::Vector(vec![Edn::Keyword(name.to_owned()), key, value])
-        };
-        ("txn", Edn::Vector((0..steps).map(&mut step).collect()))
-    }
-
-    fn tell(&mut self, _: &str, asked: &Edn) -> Edn {
-        let Edn::Vector(steps) = asked else { unreachable!("a transaction is a list") };
-        let mut steps = steps.clone();
-        for step in &mut steps {
-            let Edn::Vector(parts) = step else { unreachable!("a step is a list") };
-            let Edn::Integer(key) = parts[1] else { unreachable!("a key is a number") };
-            let written = self.written.entry(key).or_insert_with(|| vec![Edn::Nil]);
-            if parts[2] != Edn::Nil {
-                written.push(parts[2].clone());
-                continue;
-            }
-            self.next += 1;
-            let age = if self.lies && self.next % 5 == 0 { 2 } else { 1 };
-            parts[2] = written[written.len().saturating_sub(age)].clone();
-        }
-        Edn::Vector(steps)
-    }
-}
-
-#[test]
-fn transactions_on_registers_are_judged_as_by_search() {
-    let registers = |seed| -> Box<dyn Real> { Box::new(Registers { lies: seed % 2 == 0, ..Registers::default() }) };
-    agree(registers, rw_register::MODEL.judge, rw_register::searched);
 }

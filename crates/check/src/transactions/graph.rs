@@ -21,12 +21,12 @@ const TRIED: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Why {
     /// It wrote the value before the other's: ww.
-    Write { key: Key, before: Value, value: Value, inferred: Option<Inferred> },
+    Write { key: Key, before: Value, value: Value },
     /// The other read what it wrote: wr.
     Read { key: Key, value: Value },
     /// It read the key without what the other wrote: rw, an anti-dependency. If it is a writer of the key too, then no snapshot
     /// isolation lets the other one be first.
-    Miss { key: Key, value: Value, is_writer: bool, inferred: Option<Inferred> },
+    Miss { key: Key, value: Value, is_writer: bool },
     /// From a node of a [`Rest`] to the next, or to the transaction that wrote the value.
     Among { value: Value },
     /// It had ended when the other began: to an instant.
@@ -35,31 +35,10 @@ pub(super) enum Why {
     Later,
 }
 
-/// What an order of two writes follows from if no read shows it by itself: it holds only if transactions happen one after the
-/// other.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Inferred {
-    /// Of two writes: who read the later one, and comes after both. Of a write that was missed: who wrote what was read instead.
-    pub from: usize,
-    /// Whether it is so only because one transaction ended before another began.
-    pub by_clock: bool,
-}
-
 impl Why {
     /// Whether it is so only because one transaction ended before another began.
-    pub fn is_by_clock(self) -> bool {
-        match self {
-            Why::Write { .. } | Why::Miss { .. } => self.inferred().is_some_and(|inferred| inferred.by_clock),
-            Why::Read { .. } | Why::Among { .. } => false,
-            Why::Ended | Why::Later => true,
-        }
-    }
-
-    fn inferred(self) -> Option<Inferred> {
-        match self {
-            Why::Write { inferred, .. } | Why::Miss { inferred, .. } => inferred,
-            _ => None,
-        }
+    fn is_by_clock(self) -> bool {
+        matches!(self, Why::Ended | Why::Later)
     }
 
     /// Whether the one may have read before the other wrote, and yet have written after it.
@@ -83,23 +62,20 @@ pub(super) struct Rest {
 }
 
 /// What is known of transactions.
-pub(super) struct Order<'a, M> {
+pub(super) struct Order<'a> {
     /// All of them. In what follows they are known by their places.
-    pub transactions: &'a [Transaction<M>],
+    pub transactions: &'a [Transaction],
     /// Those that were acknowledged, or whose writes somebody read.
     pub took_effect: BTreeSet<usize>,
-    /// Which comes before which. Some of it may follow from the order in which transactions ended and began, and then counts
-    /// only where that does.
+    /// Which comes before which.
     pub dependencies: Vec<(usize, Why, usize)>,
     /// The same for many writes at once.
     pub rests: Vec<Rest>,
-    /// What a transaction does to a key, in a word: `appended`.
-    pub wrote: &'static str,
 }
 
 /// The transactions and instants.
-pub(super) struct Graph<'a, M> {
-    order: &'a Order<'a, M>,
+struct Graph<'a> {
+    order: &'a Order<'a>,
     edges: DiGraph<(), Why, usize>,
 }
 
@@ -113,7 +89,7 @@ struct Class {
 
 /// The worst cycle that breaks the promise: one of appends before one of reads, one of what was read before one of what was
 /// not, and all of these before what only the clock contradicts.
-pub(super) fn worst_cycle<M>(order: &Order<M>, promised: Consistency) -> Option<Finding> {
+pub(super) fn worst_cycle(order: &Order, promised: Consistency) -> Option<Finding> {
     let graph = Graph::of(order);
     let anomalies = [Anomaly::G0, Anomaly::G1c, Anomaly::GSingle, Anomaly::GNonadjacent, Anomaly::G2];
     let clocks = if promised == Consistency::StrictSerializable { &[false, true][..] } else { &[false] };
@@ -152,8 +128,8 @@ impl Class {
     }
 }
 
-impl<'a, M> Graph<'a, M> {
-    pub fn of(order: &'a Order<'a, M>) -> Graph<'a, M> {
+impl<'a> Graph<'a> {
+    fn of(order: &'a Order<'a>) -> Graph<'a> {
         let count = order.transactions.len();
         let mut edges = DiGraph::with_capacity(2 * count, 6 * count);
         for _ in 0..2 * count {
@@ -166,11 +142,6 @@ impl<'a, M> Graph<'a, M> {
         graph.add_clock();
         order.rests.iter().for_each(|rest| graph.add_rest(rest));
         graph
-    }
-
-    /// An edge from each node to each that comes after it.
-    pub fn edges(&self) -> &DiGraph<(), Why, usize> {
-        &self.edges
     }
 
     fn add(&mut self, from: usize, to: usize, why: Why) {
@@ -320,47 +291,24 @@ impl<'a, M> Graph<'a, M> {
             }
         }
         let told: Vec<String> = steps.iter().map(|(from, why, to)| self.told(*from, why, *to)).collect();
-        let inferred: Vec<usize> = steps.iter().filter_map(|(_, why, _)| Some(why.inferred()?.from)).collect();
-        let mut transactions: Vec<usize> = steps.iter().map(|(from, ..)| *from).collect();
-        for from in &inferred {
-            if !transactions.contains(from) {
-                transactions.push(*from);
-            }
-        }
         Finding {
-            // An order that is only inferred contradicts itself, and tells no more than that.
-            anomaly: if steps.iter().any(|step| self.is_open(step)) { Anomaly::AnyOrder } else { class.anomaly },
+            anomaly: class.anomaly,
             is_real_time: class.by_clock,
             sentence: format!("{}; so each of them would have to come before itself", told.join("; ")),
-            transactions,
+            transactions: steps.iter().map(|(from, ..)| *from).collect(),
         }
-    }
-
-    /// Whether neither reads nor the clock show which of two writes was first.
-    fn is_open(&self, (from, why, to): &(usize, Why, usize)) -> bool {
-        let first = match why {
-            Why::Miss { inferred: Some(inferred), .. } => inferred.from,
-            Why::Write { inferred: Some(_), .. } => *from,
-            _ => return false,
-        };
-        let transactions = self.order.transactions;
-        transactions[first].end_ns >= transactions[*to].start_ns
     }
 
     fn told(&self, from: usize, why: &Why, to: usize) -> String {
-        let Order { transactions, wrote, .. } = *self.order;
+        let transactions = self.order.transactions;
         let name = |at: usize| transactions[at].name();
         match why {
-            Why::Write { key, before, value, inferred } => {
-                let reader = inferred.map(|inferred| format!(", as {} read that after both", name(inferred.from)));
-                let reader = reader.unwrap_or_default();
-                format!("{} {wrote} {before} to {key} before {} {wrote} {value}{reader}", name(from), name(to))
+            Why::Write { key, before, value } => {
+                format!("{} appended {before} to {key} before {} appended {value}", name(from), name(to))
             }
-            Why::Read { key, value } => format!("{} {wrote} {value} to {key}, and {} read it", name(from), name(to)),
-            Why::Miss { key, value, inferred, .. } => {
-                let writer = inferred.map(|inferred| format!(" after {} {wrote} what was read", name(inferred.from)));
-                let writer = writer.unwrap_or_default();
-                format!("{} read {key} without {value}, which {} {wrote}{writer}", name(from), name(to))
+            Why::Read { key, value } => format!("{} appended {value} to {key}, and {} read it", name(from), name(to)),
+            Why::Miss { key, value, .. } => {
+                format!("{} read {key} without {value}, which {} appended", name(from), name(to))
             }
             Why::Ended | Why::Later | Why::Among { .. } => format!(
                 "{} had ended at {} when {} began at {}",

@@ -1,4 +1,4 @@
-//! Whether transactions on lists, or on registers, are as isolated as their store promises.
+//! Whether transactions on lists are as isolated as their store promises.
 //!
 //! Lists to which unique values are appended give away their history: each read lists all appends before it, in order. So
 //! the order of the appends to a key is the longest list that was read of it, and what each transaction must come before or
@@ -7,13 +7,10 @@
 //! (Weak Consistency, PhD thesis, MIT 1999, chapters 3 and 4).
 //!
 //! * `observed`: who appended what, and what must not be read at all.
-//! * `registers`: the same for transactions on registers, whose order shows less.
-//! * `graph`: which transaction comes before which, and the cycles in that. `reach`: what follows from it.
+//! * `graph`: which transaction comes before which, and the cycles in that.
 
 mod graph;
 mod observed;
-mod reach;
-mod registers;
 #[cfg(test)]
 mod tests;
 
@@ -21,12 +18,10 @@ use super::{Certificate, CheckName, Violation};
 use crate::history::transaction::{Consistency, Micro};
 use graph::worst_cycle;
 use observed::Observed;
-use reach::places;
-pub use registers::{MOST_INFERRED, are_registers_kept, check_registers};
 
 /// A transaction as its client saw it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Transaction<M = Micro> {
+pub struct Transaction {
     /// The operation's id in the history.
     pub id: u32,
     /// The client that ran it.
@@ -38,10 +33,10 @@ pub struct Transaction<M = Micro> {
     /// What became of it.
     pub fate: Fate,
     /// Its steps; what they read counts only if it is committed.
-    pub micros: Vec<M>,
+    pub micros: Vec<Micro>,
 }
 
-impl<M> Transaction<M> {
+impl Transaction {
     /// As sentences name it.
     fn name(&self) -> String {
         format!("client {}'s #{}", self.client, self.id)
@@ -80,8 +75,6 @@ enum Anomaly {
     Internal,
     #[strum(serialize = "a non-repeatable read")]
     Nonrepeatable,
-    #[strum(serialize = "a fractured read")]
-    Fractured,
     #[strum(serialize = "lost update, a case of G-single")]
     LostUpdate,
     #[strum(serialize = "G-single, read skew")]
@@ -90,9 +83,6 @@ enum Anomaly {
     GNonadjacent,
     #[strum(serialize = "G2, write skew")]
     G2,
-    /// Nothing is known of the order of the writes but that none will do.
-    #[strum(serialize = "a cycle in every order of the writes")]
-    AnyOrder,
 }
 
 impl Anomaly {
@@ -105,11 +95,10 @@ impl Anomaly {
             Anomaly::G1a | Anomaly::G1b | Anomaly::G1c => Consistency::ReadCommitted,
             Anomaly::Internal
             | Anomaly::Nonrepeatable
-            | Anomaly::Fractured
             | Anomaly::LostUpdate
             | Anomaly::GSingle
             | Anomaly::GNonadjacent => Consistency::SnapshotIsolation,
-            Anomaly::G2 | Anomaly::AnyOrder => Consistency::Serializable,
+            Anomaly::G2 => Consistency::Serializable,
         }
     }
 }
@@ -124,14 +113,6 @@ struct Finding {
     sentence: String,
     /// The transactions concerned, by their place.
     transactions: Vec<usize>,
-}
-
-impl Finding {
-    /// Whether no store that makes a promise answers so. Not to see one's own writes is against all of them, though the weaker
-    /// ones do not say it.
-    fn rules_out(&self, promised: Consistency) -> bool {
-        self.anomaly == Anomaly::Internal || self.anomaly.against() <= promised
-    }
 }
 
 /// What is wrong with these transactions, given what their store promises: the first of each kind of reads that must not be,
@@ -149,36 +130,21 @@ fn findings(transactions: &[Transaction], promised: Consistency) -> Vec<Finding>
         findings.extend(observed.unreliable());
         findings.retain(|finding| finding.anomaly.against() <= promised);
         let lost = observed.lost_update().filter(|finding| finding.anomaly.against() <= promised);
-        let cycle = worst_cycle(&observed.order(promised, None), promised);
-        findings.extend(worst(lost.into_iter().chain(cycle)));
+        let cycle = worst_cycle(&observed.order(promised), promised);
+        // Anomalies that do not depend on real time come first.
+        findings.extend(lost.into_iter().chain(cycle).min_by_key(|finding| (finding.is_real_time, finding.anomaly)));
     }
     findings
 }
 
-/// The worst of findings about the order of transactions: those that need no clock come first.
-fn worst(findings: impl Iterator<Item = Finding>) -> Option<Finding> {
-    findings.min_by_key(|finding| (finding.is_real_time, finding.anomaly))
-}
-
-/// Whether a promise is kept for certain: there is an order of all appends in which nothing is wrong. That nothing wrong was
-/// found is no proof, as the order of what nobody read is not known. The clock does not count.
-pub fn is_kept(transactions: &[Transaction], promised: Consistency) -> bool {
-    let observed = Observed::of(transactions);
-    if !observed.unreadable().is_empty() || observed.unreliable().iter().any(|finding| finding.rules_out(promised)) {
-        return false;
-    }
-    let places = places(&observed.order(promised, None), promised);
-    places.is_some_and(|places| worst_cycle(&observed.order(promised, Some(&places)), promised).is_none())
-}
-
-fn violation<M>(transactions: &[Transaction<M>], promised: Consistency, finding: Finding) -> Violation {
+fn violation(transactions: &[Transaction], promised: Consistency, finding: Finding) -> Violation {
     let Finding { anomaly, is_real_time, sentence, transactions: concerned } = finding;
     let name: &str = anomaly.into();
     let name = match name.split_once(", ") {
         Some((short, long)) if is_real_time => format!("{short}-realtime, {long} by the clock"),
         _ => name.to_owned(),
     };
-    let concerned: Vec<&Transaction<M>> = concerned.iter().map(|at| &transactions[*at]).collect();
+    let concerned: Vec<&Transaction> = concerned.iter().map(|at| &transactions[*at]).collect();
     Violation {
         check: CheckName::Transactions,
         certificate: Certificate {

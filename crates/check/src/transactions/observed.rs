@@ -82,30 +82,16 @@ impl<'a> Observed<'a> {
         self.transactions[at].name()
     }
 
-    /// What is known of the order of the transactions. With a place for each of them, what they appended and nobody read has that
-    /// order too.
-    pub fn order(&self, promised: Consistency, places: Option<&[usize]>) -> Order<'a, Micro> {
+    /// The known dependencies between the transactions.
+    pub fn order(&self, promised: Consistency) -> Order<'a> {
         let took_effect = self.took_effect();
-        let (mut lists, mut rests) = (BTreeMap::new(), BTreeMap::new());
-        for (&key, (_, list)) in &self.longest {
-            lists.insert(key, list.to_vec());
-        }
-        for (key, mut writes) in self.unread(&took_effect) {
-            match places {
-                Some(places) => {
-                    writes.sort_by_key(|(by, _)| places[*by]);
-                    lists.entry(key).or_default().extend(writes.into_iter().map(|(_, value)| value));
-                }
-                None => drop(rests.insert(key, Rest { writes, after: Vec::new() })),
-            }
-        }
-        let dependencies = self.dependencies(promised, &lists, &mut rests);
-        let rests = rests.into_values().collect();
-        Order { transactions: self.transactions, took_effect, dependencies, rests, wrote: "appended" }
+        let mut rests = self.unread(&took_effect);
+        let dependencies = self.dependencies(promised, &mut rests);
+        Order { transactions: self.transactions, took_effect, dependencies, rests: rests.into_values().collect() }
     }
 
     /// What took effect and was never read, by key: it comes after all that was. One append of each transaction is enough.
-    fn unread(&self, took_effect: &BTreeSet<usize>) -> BTreeMap<Key, Vec<(usize, Value)>> {
+    fn unread(&self, took_effect: &BTreeSet<usize>) -> BTreeMap<Key, Rest> {
         let seen: BTreeSet<(Key, Value)> =
             self.longest.iter().flat_map(|(key, (_, list))| list.iter().map(|value| (*key, *value))).collect();
         let mut unread: BTreeMap<Key, BTreeMap<usize, Value>> = BTreeMap::new();
@@ -114,20 +100,18 @@ impl<'a> Observed<'a> {
                 unread.entry(*key).or_default().entry(append.by).or_insert(*value);
             }
         }
-        unread.into_iter().map(|(key, writes)| (key, writes.into_iter().collect())).collect()
+        unread
+            .into_iter()
+            .map(|(key, writes)| (key, Rest { writes: writes.into_iter().collect(), after: Vec::new() }))
+            .collect()
     }
 
     /// What follows from the order of each key's appends.
-    fn dependencies(
-        &self,
-        promised: Consistency,
-        lists: &BTreeMap<Key, Vec<Value>>,
-        rests: &mut BTreeMap<Key, Rest>,
-    ) -> Vec<(usize, Why, usize)> {
+    fn dependencies(&self, promised: Consistency, rests: &mut BTreeMap<Key, Rest>) -> Vec<(usize, Why, usize)> {
         let by = |key: Key, value: Value| self.appends[&(key, value)].by;
         let mut found = Vec::new();
-        for (&key, list) in lists {
-            let write = |before: Value, value: Value| Why::Write { key, before, value, inferred: None };
+        for (&key, (_, list)) in &self.longest {
+            let write = |before: Value, value: Value| Why::Write { key, before, value };
             for pair in list.windows(2) {
                 found.push((by(key, pair[0]), write(pair[0], pair[1]), by(key, pair[1])));
             }
@@ -141,8 +125,8 @@ impl<'a> Observed<'a> {
             {
                 found.push((by(key, value), Why::Read { key, value }, reader));
             }
-            let miss = |value: Value, is_writer: bool| Why::Miss { key, value, is_writer, inferred: None };
-            match (lists[&key].get(list.len()), rests.get_mut(&key)) {
+            let miss = |value: Value, is_writer: bool| Why::Miss { key, value, is_writer };
+            match (self.longest[&key].1.get(list.len()), rests.get_mut(&key)) {
                 _ if !is_first => {}
                 (Some(&value), _) => found.push((reader, miss(value, false), by(key, value))),
                 (None, Some(rest)) => rest.after.push((reader, miss(0, self.appended(reader, key)))),

@@ -237,44 +237,15 @@ fn no_number_of_appends_that_nobody_read_hides_one_that_was_missed() {
     }
 }
 
-#[test]
-fn a_weaker_promise_is_kept_only_if_that_is_certain() {
-    let cases = [
-        (vec![(OK, vec![read(X, &[]), append(Y, 2)]), (OK, vec![read(Y, &[]), append(X, 1)])], [true, true, false]),
-        (vec![(OK, vec![read(X, &[]), append(X, 1)]), (OK, vec![read(X, &[]), append(X, 2)])], [true, false, false]),
-        (vec![(OK, vec![read(X, &[1]), append(X, 1)])], [false; 3]),
-        (vec![(OK, vec![append(X, 1), read(X, &[])])], [false; 3]),
-        // The second read counts too.
-        (
-            vec![
-                (Fate::Aborted, vec![append(X, 2)]),
-                (OK, vec![append(X, 1)]),
-                (OK, vec![read(X, &[1]), read(X, &[1, 2])]),
-            ],
-            [false; 3],
-        ),
-    ];
-    for (history, kept) in cases {
-        let history = at_once(&history.iter().map(|(fate, micros)| (*fate, &micros[..])).collect::<Vec<_>>());
-        let promises = [Consistency::ReadCommitted, Consistency::SnapshotIsolation, Consistency::Serializable];
-        assert_eq!(promises.map(|promised| is_kept(&history, promised)), kept, "{history:?}");
-    }
-}
-
 /// Whether some order of commits explains every read by a state that was there before, and no transaction overwrites what another
-/// has committed since. `written` is the key that a step writes.
-pub(super) fn snapshots_explain<M: Clone + PartialEq, V: Clone + PartialEq>(
-    left: &[&Transaction<M>],
-    states: &[BTreeMap<Key, V>],
-    serve: &impl Fn(&mut BTreeMap<Key, V>, &[M]) -> Vec<M>,
-    written: &impl Fn(&M) -> Option<Key>,
-) -> bool {
+/// has committed since.
+fn snapshots_explain(left: &[&Transaction], states: &[BTreeMap<Key, Vec<Value>>]) -> bool {
     // Who has no answer need not have happened.
     if left.iter().all(|transaction| transaction.fate == Fate::Unknown) {
         return true;
     }
     (0..left.len()).any(|at| {
-        let keys: BTreeSet<Key> = left[at].micros.iter().filter_map(written).collect();
+        let keys: BTreeSet<Key> = left[at].micros.iter().filter(|micro| micro.is_append()).map(Micro::key).collect();
         let rest = [&left[..at], &left[at + 1..]].concat();
         let now = states.last().expect("there is the first state");
         states.iter().any(|snapshot| {
@@ -286,7 +257,7 @@ pub(super) fn snapshots_explain<M: Clone + PartialEq, V: Clone + PartialEq>(
                 return false;
             }
             next.extend(after.into_iter().filter(|(key, _)| keys.contains(key)));
-            snapshots_explain(&rest, &[states, &[next]].concat(), serve, written)
+            snapshots_explain(&rest, &[states, &[next]].concat())
         })
     })
 }
@@ -431,14 +402,10 @@ proptest! {
             let found = findings(&transactions, promised);
             prop_assert_eq!(found.is_empty(), some_order_explains(&transactions, by_clock), "{} {:?}", promised, found);
         }
-        let is_serial = findings(&transactions, Consistency::Serializable).is_empty();
-        prop_assert_eq!(is_kept(&transactions, Consistency::Serializable), is_serial);
         let tried: Vec<&Transaction> = transactions.iter().filter(|tried| tried.fate != Fate::Aborted).collect();
-        let written = |micro: &Micro| micro.is_append().then(|| micro.key());
-        let is_explained = snapshots_explain(&tried, &[BTreeMap::new()], &serve, &written);
+        let is_explained = snapshots_explain(&tried, &[BTreeMap::new()]);
         let found = findings(&transactions, Consistency::SnapshotIsolation);
         prop_assert_eq!(found.is_empty(), is_explained, "{:?}", found);
-        prop_assert!(is_explained || !is_kept(&transactions, Consistency::SnapshotIsolation));
     }
 }
 

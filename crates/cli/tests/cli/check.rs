@@ -119,8 +119,8 @@ fn what_cannot_be_exported_is_told_what_to_do_instead() {
     let event = |kind: &str| format!("{{:type :{kind}, :process 0, :f :txn, :value [[:append :x 1]]}}\n");
     folder.write("lists.edn", &(event("invoke") + &event("ok")));
     let ran = folder.run("export lists.edn --to json");
-    let told = ":f :txn is no operation of a register, but of transactions: schism check judges that with --model list-append or --model \
-                rw-register; only histories of registers can be converted";
+    let told = ":f :txn is no operation of a register, but of transactions: schism check judges that with --model list-append; \
+                only histories of registers can be converted";
     assert!(ran.code == 65 && said(&ran.err).contains(told), "{}", ran.err);
 }
 

@@ -97,3 +97,19 @@ fn another_model_has_its_line_of_json_and_takes_no_options_of_registers() {
     let ran = folder.run("check lost.edn --initial 0");
     assert!(ran.code == 64 && ran.err.contains("--initial"), "{} {}", ran.code, ran.err);
 }
+
+#[test]
+fn a_workload_without_a_checker_is_refused_with_a_pointer() {
+    let folder = Folder::new();
+    for (model, f, value, checker) in
+        [("rw-register", "txn", "[[:w :x 1]]", "Elle"), ("kafka", "send", "[[:send 1 7]]", "Maelstrom")]
+    {
+        let event = |kind| format!("{{:type :{kind}, :process 0, :f :{f}, :value {value}}}\n");
+        folder.write("other.edn", &(event("invoke") + &event("ok")));
+        let named = format!("--model {model}");
+        for (option, code) in [("", 65), ("--model list-append", 65), ("--model register", 65), (&named, 64)] {
+            let ran = folder.run(&format!("check other.edn {option}"));
+            assert!(ran.code == code && ran.err.contains(checker), "{model} {option}: {} {}", ran.code, ran.err);
+        }
+    }
+}

@@ -35,12 +35,8 @@ pub enum Service {
     GCounter,
     /// The same, and less than nothing may be added.
     PnCounter,
-    /// Logs, to which clients `send` messages, and which they `poll`.
-    Kafka,
     /// A `txn` reads lists and appends to lists, in one step: as isolated as the scenario's workload has it.
     TxnListAppend,
-    /// The same on registers, which are read and written.
-    TxnRwRegister,
     /// A leader says in which term it leads, and no two nodes lead in one. Not one of Maelstrom's.
     Leader,
 }

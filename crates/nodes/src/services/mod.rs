@@ -5,7 +5,6 @@
 
 mod counters;
 mod echo;
-mod kafka;
 mod leader;
 mod sets;
 #[cfg(test)]
@@ -38,9 +37,7 @@ pub fn model(service: Service) -> Option<Arc<dyn Model>> {
         Service::GSet => Arc::new(sets::G_SET),
         Service::GCounter => Arc::new(counters::Counter { shrinks: false }),
         Service::PnCounter => Arc::new(counters::Counter { shrinks: true }),
-        Service::Kafka => Arc::new(kafka::Kafka::default()),
         Service::TxnListAppend => Arc::new(transactions::ListAppend),
-        Service::TxnRwRegister => Arc::new(transactions::RwRegister),
         Service::Leader => Arc::new(leader::Leader),
     })
 }

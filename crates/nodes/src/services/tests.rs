@@ -108,85 +108,31 @@ fn in_each_term_one_node_leads() {
 }
 
 #[test]
-fn a_log_is_polled_in_order_and_whole() {
-    let asked = |message: u64| json!({ "type": "send", "key": "0", "msg": message });
-    let send = |message, offset: u64| (asked(message), Some(json!({ "offset": offset })));
-    let poll = |from: u64, found: &[(u64, u64)]| {
-        (json!({ "type": "poll", "offsets": { "0": from } }), Some(json!({ "msgs": { "0": found } })))
-    };
-    let commit = |offset: u64| (json!({ "type": "commit_offsets", "offsets": { "0": offset } }), Some(json!({})));
-    let list = |offset: u64| {
-        (json!({ "type": "list_committed_offsets", "keys": ["0"] }), Some(json!({ "offsets": { "0": offset } })))
-    };
-    let check = |said: &[_], words| expect(Service::Kafka, said, words);
-    let sent = [send(10, 0), send(11, 1), send(12, 4)];
-    let with = |more: &[(Value, Option<Value>)]| [&sent[..], more].concat();
-    check(&with(&[poll(0, &[(0, 10), (1, 11)]), poll(2, &[(4, 12)]), commit(4), list(4), poll(5, &[])]), "");
-    check(&with(&[(asked(13), None), poll(0, &[(0, 10), (1, 11), (4, 12), (5, 13)])]), "");
-    check(&with(&[poll(0, &[(0, 10), (1, 12)])]), "inconsistent-offsets");
-    check(&with(&[poll(0, &[(0, 10), (1, 11), (4, 12), (5, 10)])]), "duplicate");
-    check(&with(&[poll(0, &[(0, 10), (1, 11), (4, 12), (5, 99)])]), "nobody had sent");
-    check(&with(&[poll(0, &[(1, 11), (0, 10)])]), "int-nonmonotonic-poll");
-    check(&with(&[poll(1, &[(0, 10), (1, 11)])]), "nonmonotonic-poll");
-    check(&[send(10, 1), send(11, 0)], "nonmonotonic-send");
-    check(&with(&[poll(0, &[(0, 10), (4, 12)])]), "lost-write");
-    check(&with(&[poll(0, &[(0, 10), (4, 12)]), poll(0, &[(0, 10), (1, 11), (4, 12)])]), "int-poll-skip");
-    check(&with(&[poll(0, &[(1, 11)]), poll(0, &[(0, 10), (1, 11), (4, 12)])]), ": client 0 at 3.500 s polled");
-    check(&with(&[poll(0, &[])]), "unseen");
-    check(&with(&[commit(1), list(4)]), "nobody had committed that");
-}
-
-#[test]
-fn a_client_of_a_log_goes_on_where_it_was() {
-    let kafka = model(Service::Kafka).unwrap();
-    let asking = |operation, op| crate::cluster::workload::Asking { client: 3, operation, op };
-    let key = Key(2);
-    // One that does not begin anew.
-    let get = asking(1, Op::Get { key });
-    assert_eq!(kafka.request(get), json!({ "type": "poll", "offsets": { "2": 0 } }));
-    let polled = json!({ "msgs": { "2": [[4, 10], [6, 11]] } });
-    assert!(kafka.answer(get, &kafka.request(get), &polled).is_ok());
-    let polls: BTreeSet<String> = (0..40)
-        .map(|operation| kafka.request(asking(operation, Op::Get { key }))["offsets"]["2"].to_string())
-        .collect();
-    assert_eq!(polls, BTreeSet::from(["0".to_owned(), "7".to_owned()]), "it goes on, or begins anew");
-    let cas = asking(2, Op::Cas { key, expected: None, new: 5 });
-    assert_eq!(kafka.request(cas), json!({ "type": "commit_offsets", "offsets": { "2": 6 } }));
-    let delete = asking(3, Op::Delete { key });
-    assert!(kafka.answer(delete, &kafka.request(delete), &json!({ "offsets": { "2": 5 } })).is_ok());
-    assert_eq!(kafka.request(cas), json!({ "type": "commit_offsets", "offsets": { "2": 4 } }));
-    assert!(kafka.answer(get, &kafka.request(get), &json!({ "msgs": [] })).unwrap_err().contains("`msgs`"));
-}
-
-#[test]
 fn a_transaction_is_answered_step_by_step() {
     let put = crate::cluster::workload::Asking { client: 3, operation: 7, op: Op::Put { key: Key(3), value: 1 } };
-    for (service, write, good, bad) in
-        [(Service::TxnListAppend, "append", json!([8]), json!(8)), (Service::TxnRwRegister, "w", json!(8), json!([8]))]
-    {
-        let model = model(service).unwrap();
-        let kinds = |request: Value| request["txn"].as_array().unwrap().iter().any(|step| step[0] == write);
-        assert!(kinds(model.request(put)), "{service:?}");
-        let request = json!({ "type": "txn", "txn": [["r", 3, null], [write, 3, 8], ["r", 3, null]] });
-        assert!(!model.may_repeat(&request));
-        assert!(model.may_repeat(&json!({ "txn": [["r", 3, null]] })));
-        let told = |txn: Value| model.answer(put, &request, &json!({ "txn": txn }));
-        assert!(told(json!([["r", 3, null], [write, 3, 8], ["r", 3, good]])).is_ok());
-        let wrong = [
-            json!([["r", 3, good], [write, 3, 8]]),
-            json!([["r", 4, good], [write, 3, 8], ["r", 3, good]]),
-            json!([["r", 3, good], [write, 3, 9], ["r", 3, good]]),
-            json!([["r", 3, bad], [write, 3, 8], ["r", 3, good]]),
-            json!([["r", 3], [write, 3, 8], ["r", 3, good]]),
-            json!("done"),
-        ];
-        for txn in wrong {
-            assert!(told(txn.clone()).is_err(), "{txn}");
-        }
-        let transaction =
-            |read: Value| (json!({ "type": "txn", "txn": [["r", 3, null]] }), Some(json!({ "txn": [["r", 3, read]] })));
-        let wrote = (json!({ "type": "txn", "txn": [[write, 3, 8]] }), Some(json!({ "txn": [[write, 3, 8]] })));
-        expect(service, &[wrote.clone(), transaction(good)], "");
-        expect(service, &[wrote, transaction(json!(null))], "G-single-realtime");
+    let (service, write, good, bad) = (Service::TxnListAppend, "append", json!([8]), json!(8));
+    let model = model(service).unwrap();
+    let kinds = |request: Value| request["txn"].as_array().unwrap().iter().any(|step| step[0] == write);
+    assert!(kinds(model.request(put)), "{service:?}");
+    let request = json!({ "type": "txn", "txn": [["r", 3, null], [write, 3, 8], ["r", 3, null]] });
+    assert!(!model.may_repeat(&request));
+    assert!(model.may_repeat(&json!({ "txn": [["r", 3, null]] })));
+    let told = |txn: Value| model.answer(put, &request, &json!({ "txn": txn }));
+    assert!(told(json!([["r", 3, null], [write, 3, 8], ["r", 3, good]])).is_ok());
+    let wrong = [
+        json!([["r", 3, good], [write, 3, 8]]),
+        json!([["r", 4, good], [write, 3, 8], ["r", 3, good]]),
+        json!([["r", 3, good], [write, 3, 9], ["r", 3, good]]),
+        json!([["r", 3, bad], [write, 3, 8], ["r", 3, good]]),
+        json!([["r", 3], [write, 3, 8], ["r", 3, good]]),
+        json!("done"),
+    ];
+    for txn in wrong {
+        assert!(told(txn.clone()).is_err(), "{txn}");
     }
+    let transaction =
+        |read: Value| (json!({ "type": "txn", "txn": [["r", 3, null]] }), Some(json!({ "txn": [["r", 3, read]] })));
+    let wrote = (json!({ "type": "txn", "txn": [[write, 3, 8]] }), Some(json!({ "txn": [[write, 3, 8]] })));
+    expect(service, &[wrote.clone(), transaction(good)], "");
+    expect(service, &[wrote, transaction(json!(null))], "G-single-realtime");
 }

@@ -113,51 +113,14 @@ node.run()"#
 }
 
 #[test]
-fn a_log_on_one_node_passes_and_one_on_each_does_not() {
-    if !has("python3") {
-        return;
+fn a_workload_without_a_checker_is_a_usage_error_that_points_to_maelstrom() {
+    for workload in ["kafka", "txn-rw-register"] {
+        let system = format!("nodes/{workload}:true");
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
+        let output = command.args(["run", "chaos", "--system", &system]).output().unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(64) && error.contains("Maelstrom"), "{system}: {error}");
     }
-    let of = |hands_on: &str| {
-        let (_folder, command) = python(&format!(
-            r#"{hands_on}
-logs, committed = {{}}, {{}}
-
-@node.on("send")
-@at_first
-def send(message):
-    log = logs.setdefault(message["body"]["key"], [])
-    log.append(message["body"]["msg"])
-    node.reply(message, type="send_ok", offset=len(log) - 1)
-
-@node.on("poll")
-@at_first
-def poll(message):
-    wanted = message["body"]["offsets"].items()
-    msgs = {{key: [[at, m] for at, m in enumerate(logs.get(key, [])) if at >= start] for key, start in wanted}}
-    node.reply(message, type="poll_ok", msgs=msgs)
-
-@node.on("commit_offsets")
-@at_first
-def commit(message):
-    for key, offset in message["body"]["offsets"].items():
-        committed[key] = max(offset, committed.get(key, 0))
-    node.reply(message, type="commit_offsets_ok")
-
-@node.on("list_committed_offsets")
-@at_first
-def committed_offsets(message):
-    offsets = {{key: committed[key] for key in message["body"]["keys"] if key in committed}}
-    node.reply(message, type="list_committed_offsets_ok", offsets=offsets)
-
-node.run()"#
-        ));
-        made(BRIEF, &command, Service::Kafka, 3).expect("it runs")
-    };
-    let sound = of(HANDS_ON);
-    assert_eq!(sound.outcome.verdict, Verdict::Pass, "{}", told(&sound));
-    let split = of("def at_first(handler):\n    return handler\n");
-    let found = told(&split);
-    assert!(found.contains("inconsistent-offsets"), "{found}");
 }
 
 /// An echo as it is written for Maelstrom: a thread of its own says something whenever it wants.

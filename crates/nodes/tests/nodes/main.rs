@@ -416,17 +416,13 @@ fn transactions_are_held_to_what_the_scenario_promises() {
     if !has("python3") {
         return;
     }
-    let of = |service, file: &str, promised: &str| {
+    let found = |file: &str, promised: &str| {
         let command = format!("python3 '{}'", example(file));
         let text = format!("{BRIEF}{promised}{CUT}");
-        let run = made(&text, &command, service, 3).expect("it runs");
+        let run = made(&text, &command, Service::TxnListAppend, 3).expect("it runs");
         assert!(run.reasons.is_empty(), "{file}: {:?}", run.reasons);
         run.outcome.violations
     };
-    assert_eq!(of(Service::TxnRwRegister, "python/transactions.py", ""), []);
-    let stale = of(Service::TxnRwRegister, "python/transactions_local_reads.py", "");
-    assert_eq!(stale.iter().map(|violation| violation.check).collect::<Vec<_>>(), [CheckName::Transactions]);
-    let found = |file: &str, promised: &str| of(Service::TxnListAppend, file, promised);
     assert_eq!(found("python/transactions.py", ""), []);
     assert_eq!(found("python/transactions_local_reads.py", "consistency = \"serializable\"\n"), []);
     let stale = found("python/transactions_local_reads.py", "");

@@ -74,6 +74,27 @@ impl RawOperation {
         if self.asked == Edn::Nil { &self.told } else { &self.asked }
     }
 
+    /// Whether the request is a transaction with a step of this name, such as `[[:append :x 1]]`.
+    pub(crate) fn has_step(&self, name: &str) -> bool {
+        let is_step =
+            |step: &Edn| matches!(step, Edn::Vector(parts) if parts.first().and_then(Edn::name) == Some(name));
+        matches!(&self.asked, Edn::Vector(steps) if steps.iter().any(is_step))
+    }
+
+    /// An error if the operation belongs to a well-known workload that no model here checks.
+    fn unsupported(&self) -> Option<FormatError> {
+        let reason = match &*self.f {
+            "txn" if self.has_step("w") => {
+                "transactions on registers (rw-register) are not supported: check them with Elle (github.com/jepsen-io/elle)"
+            }
+            "txn" | "send" | "poll" if self.has_step("send") || self.has_step("poll") => {
+                "the kafka workload is not supported: check it with Maelstrom (github.com/jepsen-io/maelstrom)"
+            }
+            _ => return None,
+        };
+        Some(FormatError::new(self.line, reason))
+    }
+
     /// Whether an update was answered false, which may mean that it did not happen.
     fn is_denied(&self) -> bool {
         if self.told != Edn::Flag(false) || self.ending != Ending::Ok || self.asked == self.told {
@@ -252,6 +273,9 @@ impl Pairing {
 
     /// All operations; those still under way have unknown outcomes.
     pub fn finish(mut self) -> Result<RawHistory, FormatError> {
+        if let Some(error) = self.history.operations.iter().find_map(RawOperation::unsupported) {
+            return Err(error);
+        }
         if let Some(at) = self.unvalued.first() {
             let RawOperation { line, f, .. } = &self.history.operations[*at];
             return Err(FormatError::new(*line, format!("nothing says what this {f} is given: it has no value")));

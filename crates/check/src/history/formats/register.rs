@@ -131,7 +131,7 @@ fn unknown(f: &str) -> String {
         "enqueue" | "dequeue" | "drain" => ("a queue", "queue"),
         "acquire" | "release" => ("a mutex", "mutex"),
         "transfer" => ("a bank", "bank"),
-        "txn" => ("transactions", "list-append or --model rw-register"),
+        "txn" => ("transactions", "list-append"),
         _ => {
             return format!(
                 ":f :{f} is no operation of any object that is known here. If it is one by another name, rename it: \

@@ -262,19 +262,6 @@ const CASES: &[Case] = &[
         Some(false),
         "client 2 (line 5) read that order",
     ),
-    (
-        "invoke 0 txn [[:w :x 1] [:r :y nil]]; ok 0 txn [[:w :x 1] [:r :y nil]]; invoke 1 txn [[:r :x nil]]; \
-         ok 1 txn [[:r :x 1]]",
-        None,
-        Some(true),
-        "rw-register",
-    ),
-    (
-        "invoke 0 txn [[:w :x 1]]; ok 0 txn [[:w :x 1]]; invoke 1 txn [[:r :x nil]]; ok 1 txn [[:r :x nil]]",
-        None,
-        Some(false),
-        "client 1 (line 3) read :x without 1, which client 0 (line 1) wrote",
-    ),
 ];
 
 /// The events as Jepsen writes them, or in JSON.
@@ -287,7 +274,7 @@ fn events(text: &str, json: bool) -> String {
             false => format!("{{:type :{kind}, :process {process}, :f :{f}, :value {value}}}\n"),
             true => {
                 let value = value.replace("nil", "null").replace("] [", "], [").replace(" ", ", ").replace(",,", ",");
-                let value = value.replace(":append", "\"append\"").replace(":r", "\"r\"").replace(":w", "\"w\"");
+                let value = value.replace(":append", "\"append\"").replace(":r", "\"r\"");
                 let value = value.replace(":x", "\"x\"").replace(":y", "\"y\"").replace("#{1}", "[1]");
                 format!("{{\"type\": \"{kind}\", \"process\": {process}, \"f\": \"{f}\", \"value\": {value}}}\n")
             }
@@ -339,4 +326,20 @@ fn another_operation_is_refused() {
         "line 1: :push is no operation of a first-in, first-out queue, which has: enqueue, dequeue, drain. If it is one of \
          these by another name, rename it"
     );
+}
+
+#[test]
+fn unsupported_workloads_are_refused_with_a_pointer_to_another_checker() {
+    for (text, line, checker) in [
+        ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]; invoke 0 txn [[:w :x 1]]", 3, "Elle"),
+        ("invoke 0 send [[:send 1 7]]; ok 0 send [[:send 1 [0 7]]]", 1, "Maelstrom"),
+        ("invoke 0 poll [[:poll]]; ok 0 poll [[:poll {1 [[0 7]]}]]", 1, "Maelstrom"),
+    ] {
+        let error = read_content(events(text, false).as_bytes(), None).unwrap_err();
+        assert!(error.line == line && error.reason.contains(checker), "{text}: {error}");
+    }
+    // Without a write, only the value that was read shows that the keys are registers.
+    let reads = read(&events("invoke 0 txn [[:r :x nil]]; ok 0 txn [[:r :x 1]]", false));
+    let lists = MODELS.iter().find(|model| model.name == "list-append").unwrap();
+    assert!(lists.judge(&reads, Budget::default()).unwrap_err().reason.contains("Elle"));
 }
