@@ -4,7 +4,6 @@ use super::exit::Failure;
 use super::terminal::Terminal;
 use schism::check::linearizability::explain::{self, Extent, Placed};
 use schism::check::linearizability::verify::Unconfirmed;
-use schism::check::linearizability::weaker::{Staleness, Weaker, weaker};
 use schism::check::linearizability::{
     Budget, Decision, Engine, Options, Reason, Report, Verdict, Witness, check_columns,
 };
@@ -18,7 +17,7 @@ use serde::Serialize;
 /// More violated keys than this are counted, not listed.
 const TOLD: usize = 3;
 
-/// Steps per key for finding out what else would explain a violation: weaker models, or another beginning.
+/// Steps per key for finding out whether an initial value would explain a violation.
 const OTHER_STEPS: u64 = 200_000;
 
 #[derive(Serialize)]
@@ -35,7 +34,6 @@ struct Line<'a> {
     keys_searched: usize,
     steps: u64,
     witness: Option<&'a Witness>,
-    still_holds: Option<&'a Weaker>,
     order: Option<Vec<u32>>,
     initial: Option<String>,
     verified: Option<bool>,
@@ -67,10 +65,6 @@ fn unknown(report: &Report) -> usize {
     report.keys.iter().filter(|key| key.answer == Decision::Unknown).count()
 }
 
-fn still_holds(columns: &Columns, witness: &Witness) -> Weaker {
-    weaker(columns, witness.key, Budget { steps: OTHER_STEPS, ..Budget::default() })
-}
-
 impl Judged<'_> {
     fn told_order(&self) -> Option<&[Placed]> {
         self.order.as_deref().filter(|_| self.tells_order)
@@ -93,7 +87,6 @@ impl Judged<'_> {
             Verdict::Violation { witness } => (Some(&**witness), "violation"),
             Verdict::Linearizable | Verdict::Unknown => (None, "unknown"),
         };
-        let still_holds = witness.map(|witness| still_holds(&self.columns, witness));
         json::line(
             "check",
             Line {
@@ -109,7 +102,6 @@ impl Judged<'_> {
                 keys_searched: report.keys.iter().filter(|key| key.engine == Engine::Search).count(),
                 steps: report.keys.iter().map(|key| key.steps).sum(),
                 witness,
-                still_holds: still_holds.as_ref(),
                 order: self.told_order().map(|order| order.iter().map(|placed| placed.id).collect()),
                 initial: self.initial.as_ref().map(ToString::to_string),
                 // Neither true nor false where the verifier's budget ended.
@@ -206,39 +198,13 @@ impl Judged<'_> {
         if explain::shown(columns, witness, extent).len() < witness.operations.len() {
             terminal.line("  (--all shows what is left out)")?;
         }
-        terminal.line(&format!("\n{}", indented(&holds(&still_holds(columns, witness)))))
+        terminal.line("")
     }
 }
 
 /// A sentence below the verdict.
 fn indented(text: &str) -> String {
     hang("  ", text, 2)
-}
-
-/// What still holds, in one line.
-fn holds(weaker: &Weaker) -> String {
-    let yes = [
-        (weaker.sequential, "sequential consistency"),
-        (weaker.monotonic_reads, "monotonic reads"),
-        (weaker.read_your_writes, "read your writes"),
-    ];
-    let list = |wanted: Option<bool>| -> Vec<&str> {
-        yes.iter().filter(|(holds, _)| *holds == wanted).map(|(_, name)| *name).collect()
-    };
-    let mut parts = Vec::new();
-    for (wanted, word) in [(Some(true), "holds"), (Some(false), "broken"), (None, "not decided")] {
-        let names = list(wanted);
-        if !names.is_empty() {
-            parts.push(format!("{word}: {}", names.join(", ")));
-        }
-    }
-    parts.push(match weaker.staleness {
-        Staleness::Exactly(values) => format!("reads were up to {} behind", count(values as u64 - 1, "value")),
-        Staleness::AtLeast(values) => format!("some read was at least {} behind", count(values as u64 - 1, "value")),
-        Staleness::Never => "no staleness explains it".to_owned(),
-        Staleness::Unknown => "staleness not decided".to_owned(),
-    });
-    format!("of weaker models, for this key alone: {}", parts.join("; "))
 }
 
 /// A time that it took.

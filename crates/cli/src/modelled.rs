@@ -14,7 +14,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Fields of registers, which are null here.
-const ABSENT: [&str; 6] = ["keys_searched", "steps", "witness", "still_holds", "verified", "verification"];
+const ABSENT: [&str; 5] = ["keys_searched", "steps", "witness", "verified", "verification"];
 
 /// More objects than this are counted, not listed.
 const TOLD: usize = 3;
@@ -95,7 +95,6 @@ struct Violation<'a> {
     key: Option<&'a str>,
     sentence: &'a str,
     lines: Vec<usize>,
-    still_holds: Option<&'a str>,
 }
 
 impl Modelled<'_> {
@@ -111,14 +110,14 @@ impl Modelled<'_> {
     pub fn doubt(&self) -> Option<FormatError> {
         let (name, object) = (self.model.name, self.model.object);
         let mut evidence = self.broken().flat_map(|(_, evidence)| evidence).peekable();
-        let first = evidence.peek().filter(|_| self.model.has_variants)?;
+        let first = evidence.peek()?;
         let line = first.operations.first().map_or(1, |at| self.history.operations[*at].line);
-        let other = first.still_holds.as_deref()?;
+        let other = first.explained_by.as_deref()?;
         let reason = format!(
             "as {object} this history is wrong ({}), but it would do for {other}: --model {name} says that it was {object}",
             first.sentence
         );
-        let is_explained = evidence.all(|shown| shown.still_holds.is_some());
+        let is_explained = evidence.all(|shown| shown.explained_by.is_some());
         is_explained.then(|| self.history.located(FormatError { line, reason }))
     }
 
@@ -141,7 +140,6 @@ impl Modelled<'_> {
             key,
             sentence: &evidence.sentence,
             lines: evidence.operations.iter().map(|at| self.history.operations[*at].line).collect(),
-            still_holds: evidence.still_holds.as_deref(),
         }
     }
 
@@ -220,11 +218,7 @@ impl Modelled<'_> {
         if let more @ 1.. = evidence.operations.len().saturating_sub(most) {
             terminal.line(&format!("  and {} (--all shows them)", count(more as u64, "more operation")))?;
         }
-        terminal.line("")?;
-        match &evidence.still_holds {
-            Some(holds) => terminal.line(&format!("{}\n", hang("  ", &format!("it would do for {holds}"), 2))),
-            None => Ok(()),
-        }
+        terminal.line("")
     }
 
     /// Line, client, request with answer, and times.

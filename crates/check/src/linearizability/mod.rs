@@ -10,7 +10,7 @@
 //! * `search`, exhaustive and within a budget, for everything else (`register`).
 //!
 //! A pass comes with an order (`order`), a violation with a [`Witness`]; [`verify`] checks both and shares no code with
-//! the engines. [`explain`] puts a witness into words and pictures; [`weaker`] says which weaker models still hold.
+//! the engines. [`explain`] puts a witness into words and pictures.
 //! [`model`] runs the search on other objects than registers; [`generate`] makes histories to try this on.
 //!
 //! Reads histories only. It knows no system, no trace, no file format, and no threads but its own.
@@ -30,7 +30,6 @@ mod states;
 mod texts;
 mod values;
 pub mod verify;
-pub mod weaker;
 mod witness;
 mod zones;
 

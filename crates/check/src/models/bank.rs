@@ -15,7 +15,6 @@ pub(super) const MODEL: Model = Model {
     object: "a bank, by its totals",
     promise: "snapshot-isolated",
     operations: &["transfer", "read"],
-    has_variants: true,
     is_sure: |operations: &[RawOperation]| {
         let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
         let is_balance = |(_, balance): &(Edn, Edn)| matches!(balance, Edn::Integer(_));
@@ -77,8 +76,8 @@ fn judge(object: &Object, _: Budget) -> Result<Finding, FormatError> {
         return Ok(Finding::Undecided("the balances were never read".to_owned()));
     }
     let evidence = |(at, sentence, may_be)| {
-        let still_holds = if may_be { Some(OVERDRAFT.to_owned()) } else { None };
-        Evidence { sentence, operations: vec![at], still_holds }
+        let explained_by = if may_be { Some(OVERDRAFT.to_owned()) } else { None };
+        Evidence { sentence, operations: vec![at], explained_by }
     };
     let wrong = wrong.into_iter().next().map(evidence);
     let evidence = total_changed(object, &reads).or_else(|| too_little(object, &reads)).into_iter().chain(wrong);
@@ -103,8 +102,8 @@ fn too_little(object: &Object, reads: &[Read]) -> Option<Evidence> {
         read.total,
         object.who(transfer)
     );
-    let still_holds = read.has_accounts.then(|| OVERDRAFT.to_owned());
-    Some(Evidence { sentence, operations: vec![transfer, read.at], still_holds })
+    let explained_by = read.has_accounts.then(|| OVERDRAFT.to_owned());
+    Some(Evidence { sentence, operations: vec![transfer, read.at], explained_by })
 }
 
 fn total_changed(object: &Object, reads: &[Read]) -> Option<Evidence> {
@@ -120,5 +119,5 @@ fn total_changed(object: &Object, reads: &[Read]) -> Option<Evidence> {
         object.who(usual.at),
         usual.total
     );
-    Some(Evidence { sentence, operations: vec![usual.at, other.at], still_holds: None })
+    Some(Evidence::new(sentence, &[usual.at, other.at]))
 }

@@ -24,7 +24,6 @@ pub(super) const MODEL: Model = Model {
     object: "a counter",
     promise: "linearizable",
     operations: &["add", "read"],
-    has_variants: true,
     is_sure: |operations: &[RawOperation]| {
         let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
         let is_number = |add: &RawOperation| {
@@ -62,7 +61,7 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
         && let Some(first) = counter.began_at(budget)
     {
         let holds = format!("a counter that began at {first} (to say so, begin the history with an add of {first})");
-        evidence.iter_mut().for_each(|shown| shown.still_holds = Some(holds.clone()));
+        evidence.iter_mut().for_each(|shown| shown.explained_by = Some(holds.clone()));
     }
     if matches!(finding, Finding::Broken(_))
         && object.history.tells_sums
@@ -164,7 +163,7 @@ impl<'a> Counter<'a> {
 
     fn decide(&self, budget: Budget) -> Finding {
         if let Some(evidence) = self.out_of_bounds() {
-            return Finding::Broken(vec![Evidence { still_holds: self.at_last(), ..evidence }]);
+            return Finding::Broken(vec![Evidence { explained_by: self.at_last(), ..evidence }]);
         }
         let are_ones = self.adds.iter().all(|add| add.1 == 1);
         let disorder = if are_ones { self.disorder() } else { None };
@@ -175,7 +174,7 @@ impl<'a> Counter<'a> {
         };
         if let Finding::Broken(evidence) = &mut finding {
             let holds = "a counter of which each read alone is between what was added and what may have been (Jepsen's counter)";
-            evidence.iter_mut().for_each(|shown| shown.still_holds = Some(holds.to_owned()));
+            evidence.iter_mut().for_each(|shown| shown.explained_by = Some(holds.to_owned()));
         }
         finding
     }
@@ -213,7 +212,7 @@ impl<'a> Counter<'a> {
                 }
                 _ => return None,
             };
-            Some(Evidence { sentence, operations: vec![at], still_holds: None })
+            Some(Evidence::new(sentence, &[at]))
         })
     }
 
@@ -314,7 +313,7 @@ impl<'a> Counter<'a> {
     fn turned_back(&self, first: usize, second: usize) -> Evidence {
         let (one, other) = (self.read_by(first), self.read_by(second));
         let sentence = format!("{one} {}, and after that {other} {}", self.sum(first), self.sum(second));
-        Evidence { sentence, operations: vec![first, second], still_holds: None }
+        Evidence::new(sentence, &[first, second])
     }
 
     fn too_many_between(&self, first: Option<usize>, second: Option<usize>) -> Evidence {
@@ -333,7 +332,7 @@ impl<'a> Counter<'a> {
             between.len()
         );
         let operations = first.into_iter().chain(between).chain(second).collect();
-        Evidence { sentence, operations, still_holds: None }
+        Evidence::new(sentence, &operations)
     }
 
     fn search(&self, budget: Budget) -> Finding {

@@ -16,7 +16,6 @@ pub(super) const MODEL: Model = Model {
     object: "transactions on lists",
     promise: "strict-serializable",
     operations: &["txn"],
-    has_variants: false,
     is_sure: |operations: &[RawOperation]| operations.iter().any(|operation| operation.has_step("append")),
     judge,
 };
@@ -37,7 +36,7 @@ fn judge(object: &Object, _: Budget) -> Result<Finding, FormatError> {
     let evidence = |Violation { certificate, .. }: Violation| {
         let concerned: BTreeSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();
         let sentence = reader.names.told(object, &certificate.sentence);
-        let mut evidence = Evidence { sentence, operations: concerned.into_iter().collect(), still_holds: None };
+        let mut evidence = Evidence { sentence, operations: concerned.into_iter().collect(), explained_by: None };
         show_order(object, &transactions, &mut evidence);
         evidence
     };

@@ -19,7 +19,6 @@ pub(super) const MODEL: Model = Model {
     object: "a log",
     promise: "linearizable",
     operations: &["append", "read"],
-    has_variants: false,
     is_sure: |operations: &[RawOperation]| {
         // Text is appended to a register, too, but no read of one answers a list.
         let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
@@ -336,5 +335,5 @@ impl<'a> Log<'a> {
 fn evidence(sentence: String, operations: &[usize]) -> Evidence {
     let mut operations = operations.to_vec();
     operations.dedup();
-    Evidence { sentence, operations, still_holds: None }
+    Evidence { sentence, operations, explained_by: None }
 }

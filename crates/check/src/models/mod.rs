@@ -43,9 +43,6 @@ pub struct Model {
     pub promise: &'static str,
     /// The names of its operations.
     pub operations: &'static [&'static str],
-    /// Whether other objects have the same operations and allow more. Then a violation says nothing unless somebody knows what
-    /// was tested, and each [`Evidence`] names what would explain it.
-    pub has_variants: bool,
     /// Whether operations, all of which have such names, can only be its own or those of a variant.
     is_sure: fn(&[RawOperation]) -> bool,
     judge: fn(&Object, Budget) -> Result<Finding, FormatError>,
@@ -69,8 +66,15 @@ pub struct Evidence {
     pub sentence: String,
     /// The operations that it names, by their places in the history.
     pub operations: Vec<usize>,
-    /// Which weaker promise the object keeps all the same.
-    pub still_holds: Option<String>,
+    /// Another object with the same operations that allows this history, such as a semaphore for a lock. If the model was
+    /// only guessed, the violation must not be reported.
+    pub explained_by: Option<String>,
+}
+
+impl Evidence {
+    pub(crate) fn new(sentence: String, operations: &[usize]) -> Evidence {
+        Evidence { sentence, operations: operations.to_vec(), explained_by: None }
+    }
 }
 
 /// The answer for one object of a history: each key has its own.

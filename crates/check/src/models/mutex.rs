@@ -17,7 +17,6 @@ pub(super) const MODEL: Model = Model {
     object: "a lock that anybody may release",
     promise: "linearizable",
     operations: &["acquire", "release"],
-    has_variants: true,
     is_sure: |operations: &[RawOperation]| !operations.is_empty(),
     judge,
 };
@@ -39,7 +38,7 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
         Verdict::Unknown => Finding::Undecided("the budget of the search ended first (raise --check-steps)".to_owned()),
         Verdict::Violation { .. } => {
             let evidence = shared(object).unwrap_or_else(|| no_order(object, budget));
-            Finding::Broken(vec![Evidence { still_holds: Some(VARIANTS.to_owned()), ..evidence }])
+            Finding::Broken(vec![Evidence { explained_by: Some(VARIANTS.to_owned()), ..evidence }])
         }
     })
 }
@@ -69,7 +68,7 @@ fn no_order(object: &Object, budget: Budget) -> Evidence {
         if &*object.operations[breaks].f == "acquire" { ("acquired", "free") } else { ("released", "held") };
     let sentence =
         format!("{} {did} the lock, but in no order of what was answered by then was it {state}", object.who(breaks));
-    Evidence { sentence, operations, still_holds: None }
+    Evidence::new(sentence, &operations)
 }
 
 /// The fences that acquires answered, by operation.
@@ -118,7 +117,7 @@ fn is_of_fence(name: &Edn) -> bool {
 
 /// Whether the fences of a lock that is sound without them rise.
 fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
-    let still_holds = Some("a lock without fences".to_owned());
+    let explained_by = Some("a lock without fences".to_owned());
     let (mut by_begin, mut by_end) = (fences.to_vec(), fences.to_vec());
     by_begin.sort_by_key(|(at, _)| object.begin(*at));
     by_end.sort_by_key(|(at, _)| object.end(*at));
@@ -132,7 +131,7 @@ fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
             let (one, later) = (object.who(first), object.who(at));
             let sentence =
                 format!("{one} acquired the lock with fence {other}, and after that {later} with fence {fence}");
-            return Finding::Broken(vec![Evidence { sentence, operations: vec![first, at], still_holds }]);
+            return Finding::Broken(vec![Evidence { sentence, operations: vec![first, at], explained_by }]);
         }
     }
     let call = |at: usize| {
@@ -144,7 +143,7 @@ fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
     let happened = (0..object.operations.len()).filter(|at| object.operations[*at].ending != Ending::Fail);
     let mut finding = order::judge(&Fenced, object, &happened.map(call).collect::<Vec<_>>(), budget);
     if let Finding::Broken(evidence) = &mut finding {
-        evidence.iter_mut().for_each(|shown| shown.still_holds.clone_from(&still_holds));
+        evidence.iter_mut().for_each(|shown| shown.explained_by.clone_from(&explained_by));
     }
     finding
 }
@@ -202,7 +201,7 @@ fn shared(object: &Object) -> Option<Evidence> {
                 let sentence =
                     format!("{} acquired the lock while {} held it, who {fate}", object.who(second), object.who(first));
                 let operations = [first, second].into_iter().chain(release).collect();
-                return Some(Evidence { sentence, operations, still_holds: None });
+                return Some(Evidence::new(sentence, &operations));
             }
         }
         holder = Some(second);

@@ -58,7 +58,7 @@ where
         "{} got an answer that no order of the operations explains; all that was answered before it has one (every order was tried)",
         object.who(breaks)
     );
-    Finding::Broken(vec![Evidence { sentence, operations, still_holds: None }])
+    Finding::Broken(vec![Evidence::new(sentence, &operations)])
 }
 
 /// The first answer that leaves no order, and with it what happened shortly before. `concerned` are the operations that matter,

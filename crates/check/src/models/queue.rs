@@ -28,7 +28,6 @@ pub(super) const MODEL: Model = Model {
     object: "a first-in, first-out queue",
     promise: "linearizable",
     operations: &["enqueue", "dequeue", "drain"],
-    has_variants: true,
     is_sure: |operations: &[RawOperation]| only_acknowledged(operations, "enqueue"),
     judge,
 };
@@ -116,7 +115,7 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
     };
     Ok(match finding {
         Finding::Broken(mut evidence) => {
-            evidence.iter_mut().for_each(|shown| shown.still_holds = queue.without_order());
+            evidence.iter_mut().for_each(|shown| shown.explained_by = queue.without_order());
             Finding::Broken(evidence)
         }
         other => other,
@@ -364,10 +363,6 @@ impl Queue<'_> {
         self.said.values.name(value)
     }
 
-    fn evidence(&self, sentence: String, operations: &[usize]) -> Evidence {
-        Evidence { sentence, operations: operations.to_vec(), still_holds: None }
-    }
-
     fn too_often(&self, value: u32, enqueues: &[usize], dequeues: &[(usize, u32)]) -> Evidence {
         let name = self.name(value);
         let who = |at: usize| self.object.who(at);
@@ -392,14 +387,14 @@ impl Queue<'_> {
             ),
             (times, _) => format!("{name} was enqueued {times} times and came out {} times", dequeues.len()),
         };
-        self.evidence(sentence, &operations)
+        Evidence::new(sentence, &operations)
     }
 
     fn too_early(&self, value: u32, enqueue: usize, dequeue: usize) -> Evidence {
         let (name, object) = (self.name(value), self.object);
         let sentence =
             format!("{} had dequeued {name} before {} began to enqueue it", object.who(dequeue), object.who(enqueue));
-        self.evidence(sentence, &[dequeue, enqueue])
+        Evidence::new(sentence, &[dequeue, enqueue])
     }
 
     fn overtaking(&self, first: &Item, later: &Item) -> Evidence {
@@ -424,7 +419,7 @@ impl Queue<'_> {
             who(first.enqueue),
             who(later.enqueue)
         );
-        self.evidence(sentence, &operations)
+        Evidence::new(sentence, &operations)
     }
 
     /// `present` begins with the first item of the stretch.
@@ -463,7 +458,7 @@ impl Queue<'_> {
             .collect();
         let more = if instant <= end { "; and so on, without a gap" } else { "" };
         let sentence = format!("{} {found}, but {}{more}", who(at), stays.join("; and "));
-        self.evidence(sentence, &operations)
+        Evidence::new(sentence, &operations)
     }
 
     /// What must have been taken by dequeues of unknown outcome is more than these can have taken.

@@ -21,7 +21,6 @@ pub(super) const MODEL: Model = Model {
     object: "a set that only grows",
     promise: "linearizable",
     operations: &["add", "read"],
-    has_variants: true,
     is_sure: |operations: &[RawOperation]| {
         let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
         let is_list = |read: &RawOperation| matches!(read.told, Edn::Vector(_) | Edn::Set(_));
@@ -60,7 +59,7 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
     let repeated = added.len() < set.adds.len();
     let evidence = set.stranger(&added).or_else(|| if repeated { None } else { set.disorder(&added) });
     Ok(match evidence {
-        Some(evidence) => Finding::Broken(vec![Evidence { still_holds: set.at_last(), ..evidence }]),
+        Some(evidence) => Finding::Broken(vec![Evidence { explained_by: set.at_last(), ..evidence }]),
         None if repeated => set.search(budget),
         None => Finding::Holds,
     })
@@ -83,9 +82,9 @@ impl<'a> Set<'a> {
                         let is_it =
                             |add: &&&RawOperation| &*add.f == "add" && set.values.number(add.given()) == twice[0];
                         let is_bag = object.operations.iter().filter(is_it).count() > 1;
-                        let still_holds =
+                        let explained_by =
                             is_bag.then(|| "a bag, which has an element as often as it was added".to_owned());
-                        return Ok(Err(Evidence { sentence, operations: vec![at], still_holds }));
+                        return Ok(Err(Evidence { sentence, operations: vec![at], explained_by }));
                     }
                     set.reads.push(Read { at, seen });
                 }
@@ -119,7 +118,7 @@ impl<'a> Set<'a> {
                 }
                 None => (format!("{who} read {name}, which nobody ever added"), vec![read.at]),
             };
-            Some(Evidence { sentence, operations, still_holds: None })
+            Some(Evidence::new(sentence, &operations))
         })
     }
 
@@ -181,7 +180,7 @@ impl<'a> Set<'a> {
             name(ours),
             name(theirs)
         );
-        Evidence { sentence, operations: vec![one.at, other.at], still_holds: None }
+        Evidence::new(sentence, &[one.at, other.at])
     }
 
     /// The answers put `before` first, but it began only after `after` had ended.
@@ -226,7 +225,7 @@ impl<'a> Set<'a> {
                 (sentence, vec![after, before, between])
             }
         };
-        Evidence { sentence, operations, still_holds: None }
+        Evidence::new(sentence, &operations)
     }
 
     /// What Jepsen's `set` asks for: the last read has all that was acknowledged, and nothing that nobody tried to add.

@@ -18,7 +18,6 @@ pub(super) const MODEL: Model = Model {
     object: "a register with versions",
     promise: "linearizable",
     operations: &["read", "write", "cas"],
-    has_variants: false,
     is_sure: |operations: &[RawOperation]| {
         // The version is unknown when an update is asked for, and known when it is answered.
         let mut updates =
@@ -66,7 +65,7 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
         if let Some(other) = made.insert(version, *update) {
             let sentence =
                 format!("{} and {} both made version {version}", object.who(other.at), object.who(update.at));
-            return Ok(Finding::Broken(vec![evidence(sentence, &[other.at, update.at])]));
+            return Ok(Finding::Broken(vec![Evidence::new(sentence, &[other.at, update.at])]));
         }
     }
     if let Some(evidence) =
@@ -81,10 +80,6 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
         true => Finding::Holds,
         false => register.search(made, budget),
     })
-}
-
-fn evidence(sentence: String, operations: &[usize]) -> Evidence {
-    Evidence { sentence, operations: operations.to_vec(), still_holds: None }
 }
 
 impl<'a> Register<'a> {
@@ -145,7 +140,7 @@ impl<'a> Register<'a> {
         let version = newest.version.filter(|_| !is_open)?;
         let sentence =
             format!("{} saw version {version}, but nobody made version {missing}", self.object.who(newest.at));
-        Some(evidence(sentence, &[newest.at]))
+        Some(Evidence::new(sentence, &[newest.at]))
     }
 
     /// Two answers that differ about what a version held.
@@ -159,13 +154,13 @@ impl<'a> Register<'a> {
             let (saw, in_version) = (self.name(read.value), format!("in version {version}"));
             if version == 0 {
                 let sentence = format!("{} read {saw} {in_version}, before the first update", who(read));
-                return Some(evidence(sentence, &[read.at]));
+                return Some(Evidence::new(sentence, &[read.at]));
             }
             if known.value != read.value {
                 let did = if made.contains_key(&version) { "wrote" } else { "read" };
                 let (known_by, other) = (who(&known), self.name(known.value));
                 let sentence = format!("{} read {saw} {in_version}, but {known_by} {did} {other} there", who(read));
-                return Some(evidence(sentence, &[known.at, read.at]));
+                return Some(Evidence::new(sentence, &[known.at, read.at]));
             }
         }
         made.iter().filter(|(_, seen)| seen.is_cas).find_map(|(version, cas)| {
@@ -180,7 +175,7 @@ impl<'a> Register<'a> {
                 self.name(value)
             );
             let operations: Vec<usize> = before.map(|seen| seen.at).into_iter().chain([cas.at]).collect();
-            (value != cas.expected).then(|| evidence(sentence, &operations))
+            (value != cas.expected).then(|| Evidence::new(sentence, &operations))
         })
     }
 
@@ -203,7 +198,7 @@ impl<'a> Register<'a> {
                         object.who(at),
                         object.who(before)
                     );
-                    return Some(evidence(sentence, &[at, before]));
+                    return Some(Evidence::new(sentence, &[at, before]));
                 }
             }
             let newest = places.iter().map(|(version, _, at)| (*version, *at)).max_by_key(|(_, at)| object.begin(*at));

@@ -40,18 +40,12 @@ fn a_verdict_is_an_exit_code_and_a_line_of_json() {
 }
 
 #[test]
-fn a_violation_is_told_drawn_and_put_into_proportion() {
+fn a_violation_is_explained_and_drawn() {
     let folder = Folder::new();
     folder.write("stale.jsonl", &stale());
     let ran = folder.run("check stale.jsonl --ascii --svg stale.svg");
     assert!(said(&ran.out).contains(STALE), "{}", ran.out);
     assert!(ran.out.contains("|--") && ran.out.contains("get k7 -> 17"), "{}", ran.out);
-    assert!(
-        said(&ran.out).contains("for this key alone: holds: sequential consistency, monotonic reads"),
-        "{}",
-        ran.out
-    );
-    assert!(said(&ran.out).contains("reads were up to 1 value behind"), "{}", ran.out);
     assert!(ran.out.is_ascii(), "{}", ran.out);
     assert!(folder.read("stale.svg").contains("</svg>"));
     assert!(ran.out.lines().all(|line| line.len() <= 80), "{}", ran.out);
@@ -122,27 +116,6 @@ fn what_cannot_be_exported_is_told_what_to_do_instead() {
     let told = ":f :txn is no operation of a register, but of transactions: schism check judges that with --model list-append; \
                 only histories of registers can be converted";
     assert!(ran.code == 65 && said(&ran.err).contains(told), "{}", ran.err);
-}
-
-/// Answers about models that imply each other never contradict: a read of a value that the client's own write had
-/// replaced leaves only models without time between clients.
-#[test]
-fn weaker_models_do_not_contradict_each_other() {
-    let folder = Folder::new();
-    let line = |client: u32, rest: &str| format!("{{\"client\":{client},\"key\":0,{rest},\"status\":\"ok\"}}\n");
-    let text = line(1, r#""op":"put","val":1,"start":0,"end":1"#)
-        + &line(2, r#""op":"put","val":2,"start":2,"end":3"#)
-        + &line(2, r#""op":"get","out":1,"start":4,"end":5"#);
-    folder.write("three.jsonl", &text);
-    let ran = folder.run("check three.jsonl --format json");
-    let holds = &ran.last()["still_holds"];
-    assert_eq!(ran.code, 1);
-    for model in ["sequential", "monotonic_reads", "read_your_writes"] {
-        assert_eq!(holds[model], true, "{holds}");
-    }
-    let told = said(&folder.run("check three.jsonl").out);
-    assert!(told.contains("holds: sequential consistency, monotonic reads, read your writes;"), "{told}");
-    assert!(!told.contains("broken"), "{told}");
 }
 
 #[test]

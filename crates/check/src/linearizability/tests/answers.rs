@@ -1,5 +1,4 @@
-//! Every answer as it was: the verdict, the engine and its steps, the order or the witness, the sentence and the pictures, and which
-//! weaker models hold.
+//! Every answer as it was: the verdict, the engine and its steps, the order or the witness, the sentence and the pictures.
 //!
 //! Much of a checker decides how much it searches and which of several proofs it gives. Neither makes an answer wrong, so brute force does not
 //! notice a change. This does, prints the new table, and leaves it to a person whether the new answers are better.
@@ -7,7 +6,6 @@
 use super::*;
 use crate::history::columns::Label;
 use crate::linearizability::generate::{Mix, Shape, generate};
-use std::fmt::Write;
 
 /// Answers of one sort of history, in a line.
 #[derive(Default)]
@@ -28,9 +26,6 @@ impl Answers {
                 text += &explain::diagram(columns, witness, 90, true, extent);
                 text += &explain::svg(columns, witness, extent);
             }
-        }
-        for key in &report.keys {
-            write!(text, "{:?}", weaker::weaker(columns, key.key, budget)).unwrap();
         }
         self.hash = rng::hash_bytes(self.hash, text.as_bytes());
     }
