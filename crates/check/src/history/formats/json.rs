@@ -11,14 +11,16 @@
 //! Values and keys are whole numbers, strings, true or false, or `{"edn": ":a"}` for values that only EDN has. A string
 //! never equals what it spells; an appended value is a string. `start` and `end` are nanoseconds; `end` is null when
 //! the outcome is unknown (`"status":"info"`). `"status":"fail"` means that it did not happen. Fields may come in any
-//! order; unknown ones are skipped. Parsed by hand: a million lines a second matter more here than generality.
+//! order; unknown ones are skipped.
 
 use super::edn::{Edn, Reader};
 use super::{FormatError, Names, check_time, sorted};
 use crate::history::Columns;
 use crate::history::columns::{Call, Ending, Label, Labels, NEVER_NS, Row};
+use serde::Deserialize;
+use serde::de::{self, Deserializer, MapAccess, Visitor};
 use std::borrow::Cow;
-use std::fmt::Write;
+use std::fmt::{self, Write};
 
 /// What a text in JSON lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,13 +61,11 @@ pub(super) fn read(text: &[u8]) -> Result<Columns, FormatError> {
     let mut names = Names::default();
     let mut columns = Columns::with_capacity(text.len() / 80);
     for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
-        let line = line.trim_ascii();
-        if line.is_empty() {
+        if line.trim_ascii().is_empty() {
             continue;
         }
-        let fields = Cursor { text: line, at: 0, names: &mut names }.object();
-        let next_id = columns.len() as u64;
-        let row = fields.and_then(|fields| fields.row(next_id)).map_err(|reason| FormatError::new(at + 1, reason))?;
+        let row = Line::parse(line).and_then(|line| line.row(columns.len() as u64, &mut names));
+        let row = row.map_err(|reason| FormatError::new(at + 1, reason))?;
         check_time(at + 1, row.start_ns)?;
         if row.end_ns != NEVER_NS {
             check_time(at + 1, row.end_ns)?;
@@ -92,340 +92,215 @@ fn repeated(ids: &[u32]) -> Option<u32> {
 
 /// The last line whose operation has this id.
 fn last_line_of(text: &[u8], id: u32) -> usize {
-    let mut names = Names::default();
-    let has_id = |line: &&[u8]| {
-        let fields = Cursor { text: line.trim_ascii(), at: 0, names: &mut names }.object();
-        fields.is_ok_and(|fields| fields.id == Some(u64::from(id)))
-    };
-    let lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
-    lines.iter().map(has_id).collect::<Vec<_>>().iter().rposition(|found| *found).map_or(1, |at| at + 1)
+    let has_id = |line: &[u8]| Line::parse(line).is_ok_and(|line| line.id == Field::Number(id.into()));
+    let lines = (1..).zip(text.split(|byte| *byte == b'\n'));
+    lines.filter(|(_, line)| has_id(line)).last().map_or(1, |(number, _)| number)
 }
 
-/// A field's value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Scalar<'a> {
-    Null,
-    Flag(bool),
-    Number(u64),
-    Text(Cow<'a, str>),
-    /// A negative number, or a value that only EDN has, as it is spelt there.
-    Other(Label),
+/// One line. Types are checked after parsing, so that an error can name the field.
+#[derive(Default, Deserialize)]
+#[serde(default, bound(deserialize = "'de: 'a"))]
+struct Line<'a> {
+    id: Field<'a>,
+    client: Field<'a>,
+    /// Jepsen's name for `client`.
+    process: Field<'a>,
+    key: Field<'a>,
+    op: Field<'a>,
+    status: Field<'a>,
+    start: Field<'a>,
+    end: Field<'a>,
+    out: Field<'a>,
+    val: Field<'a>,
+    old: Field<'a>,
+    seen: Field<'a>,
+    ok: Field<'a>,
+    found: Field<'a>,
 }
 
-impl Scalar<'_> {
-    /// The value as a label, which differs from the labels of all other values.
-    fn label(self) -> Label {
-        match self {
-            Scalar::Null => Label::Other("nil".to_owned()),
-            Scalar::Flag(flag) => Label::Other(flag.to_string()),
-            Scalar::Number(number) => Label::Other(number.to_string()),
-            Scalar::Text(text) => Label::Text(text.into_owned()),
-            Scalar::Other(label) => label,
+impl<'a> Line<'a> {
+    fn parse(line: &'a [u8]) -> Result<Line<'a>, String> {
+        let line = std::str::from_utf8(line).map_err(|error| error.to_string())?;
+        // serde would read a list as the fields in order.
+        if line.trim_ascii_start().starts_with('[') {
+            return Err("expected one operation per line, not a list: `jq -c '.[]'` makes lines".to_owned());
         }
+        serde_json::from_str(line).map_err(|error| {
+            // Each line is parsed alone, so serde_json's own line number is always 1.
+            let message = error.to_string();
+            let reason = message.rsplit_once(" at line ").map_or(&*message, |(reason, _)| reason);
+            let remedy = if error.is_eof() { "; an operation must be on one line: `jq -c .` makes lines" } else { "" };
+            format!("column {}: {reason}{remedy}", error.column())
+        })
     }
-}
 
-#[derive(Debug, Default)]
-struct Fields<'a> {
-    id: Option<u64>,
-    client: Option<u32>,
-    key: Option<u32>,
-    op: Option<Cow<'a, str>>,
-    status: Option<Cow<'a, str>>,
-    start: Option<u64>,
-    /// `Some(None)`: null.
-    end: Option<Option<u64>>,
-    out: Option<Option<u64>>,
-    val: Option<Option<u64>>,
-    /// Whether `val` is a string.
-    val_is_text: bool,
-    old: Option<Option<u64>>,
-    seen: Option<Option<u64>>,
-    ok: Option<bool>,
-    found: Option<bool>,
-}
-
-impl Fields<'_> {
-    fn row(&self, next_id: u64) -> Result<Row, String> {
-        let need = |what: &str| format!("`{what}` is missing");
-        let small =
-            |number: u64, what: &str| u32::try_from(number).map_err(|_| format!("`{what}` {number} is too big"));
-        let ending = match self.status.as_deref().ok_or_else(|| need("status"))? {
+    fn row(&self, next_id: u64, names: &mut Names) -> Result<Row, String> {
+        let ending = match self.status.text("status")? {
             "ok" => Ending::Ok,
             "info" => Ending::Info,
             "fail" => Ending::Fail,
             other => return Err(format!("`status` is \"{other}\", not ok, info or fail")),
         };
-        let start_ns = self.start.ok_or_else(|| need("start"))?;
-        let end_ns = match (ending, self.end.flatten()) {
+        let start_ns = self.start.number("start")?.ok_or_else(|| missing("start"))?;
+        let end_ns = match (ending, self.end.number("end")?) {
             (Ending::Info, _) => NEVER_NS,
             (_, Some(end)) if end < start_ns => return Err(format!("`end` {end} is before `start` {start_ns}")),
             (_, Some(end)) => end,
             (Ending::Ok, None) => return Err("an acknowledged operation needs an `end`".to_owned()),
             (Ending::Fail, None) => start_ns,
         };
-        let value = self.val.flatten().ok_or_else(|| need("val"));
-        let call = match self.op.as_deref().ok_or_else(|| need("op"))? {
-            "get" => match (self.out, ending) {
-                (Some(out), _) => Call::Get(out),
-                (None, Ending::Ok) => return Err(need("out")),
-                (None, _) => Call::Get(None),
+        let call = self.call(ending, names)?;
+        let key = self.key.index("key", |label| names.key(label))?.ok_or_else(|| missing("key"))?;
+        let client = if self.client == Field::Missing { &self.process } else { &self.client };
+        let client = client.index("client", |label| names.client(label))?.unwrap_or(0);
+        let id = self.id.number("id")?.unwrap_or(next_id);
+        let id = u32::try_from(id).map_err(|_| format!("`id` {id} is too big"))?;
+        Ok(Row { id, client, key, call, start_ns, end_ns, ending })
+    }
+
+    fn call(&self, ending: Ending, names: &mut Names) -> Result<Call, String> {
+        let [out, old, val, seen] = [&self.out, &self.old, &self.val, &self.seen].map(|field| field.value(names));
+        let value = || val.flatten().ok_or_else(|| missing("val"));
+        Ok(match self.op.text("op")? {
+            "get" if out.is_none() && ending == Ending::Ok => return Err(missing("out")),
+            "get" => Call::Get(out.flatten()),
+            "put" => Call::Put(value()?),
+            "append" => match (value()?, &self.val) {
+                (text, Field::Text(_)) => Call::Append(text),
+                _ => return Err("what is appended is a string".to_owned()),
             },
-            "put" => Call::Put(value?),
-            "append" if !self.val_is_text && value.is_ok() => return Err("what is appended is a string".to_owned()),
-            "append" => Call::Append(value?),
-            "del" => self.found.map_or(Call::Delete, |found| Call::DeleteTold { found }),
+            "del" => self.found.flag("found")?.map_or(Call::Delete, |found| Call::DeleteTold { found }),
             "cas" => {
-                let (expected, new) = (self.old.ok_or_else(|| need("old"))?, value?);
-                match (self.ok, ending) {
-                    (Some(false), Ending::Ok) => Call::CasMismatch { expected, new, found: self.seen },
-                    (None, Ending::Ok) => return Err(need("ok")),
+                let (expected, new) = (old.ok_or_else(|| missing("old"))?, value()?);
+                match (self.ok.flag("ok")?, ending) {
+                    (Some(false), Ending::Ok) => Call::CasMismatch { expected, new, found: seen },
+                    (None, Ending::Ok) => return Err(missing("ok")),
                     _ => Call::Cas { expected, new },
                 }
             }
             other => return Err(format!("`op` is \"{other}\", not get, put, del, cas or append")),
-        };
-        let key = self.key.ok_or_else(|| need("key"))?;
-        let id = small(self.id.unwrap_or(next_id), "id")?;
-        Ok(Row { id, client: self.client.unwrap_or(0), key, call, start_ns, end_ns, ending })
+        })
     }
 }
 
-struct Cursor<'a, 'n> {
-    text: &'a [u8],
-    at: usize,
-    names: &'n mut Names,
+fn missing(name: &str) -> String {
+    format!("`{name}` is missing")
 }
 
-impl<'a> Cursor<'a, '_> {
-    fn object(mut self) -> Result<Fields<'a>, String> {
-        let mut fields = Fields::default();
-        if self.expect(b'{').is_err() {
-            return Err(match self.peek() {
-                Some(b'[') => {
-                    "an operation is a line of its own here, and not in a list: `jq -c '.[]'` makes lines".to_owned()
-                }
-                _ => self.surprise("`{`"),
-            });
-        }
-        if self.peek().is_none() {
-            return Err(
-                "an operation is one line here, and this one goes on in the next: `jq -c .` makes lines".to_owned()
-            );
-        }
-        if self.peek() == Some(b'}') {
-            self.at += 1;
-        } else {
-            loop {
-                let name = self.string()?;
-                self.expect(b':')?;
-                self.field(&name, &mut fields)?;
-                match self.peek() {
-                    Some(b',') => self.at += 1,
-                    Some(b'}') => {
-                        self.at += 1;
-                        break;
-                    }
-                    _ => return Err(self.surprise("`,` or `}`")),
-                }
-            }
-        }
-        match self.peek() {
-            None => Ok(fields),
-            Some(_) => Err(self.surprise("the end of the line")),
+/// The value of a field. Unlike `serde_json::Value` it borrows strings, and tells a missing field from null.
+#[derive(Default, PartialEq)]
+enum Field<'a> {
+    #[default]
+    Missing,
+    Null,
+    Flag(bool),
+    Number(u64),
+    Text(Cow<'a, str>),
+    /// A negative number, or a value that only EDN has.
+    Other(Label),
+}
+
+impl Field<'_> {
+    fn number(&self, name: &str) -> Result<Option<u64>, String> {
+        match self {
+            Field::Missing | Field::Null => Ok(None),
+            Field::Number(number) => Ok(Some(*number)),
+            _ => Err(format!("`{name}`: expected a whole number that is not negative")),
         }
     }
 
-    fn field(&mut self, name: &str, fields: &mut Fields<'a>) -> Result<(), String> {
-        match name {
-            "id" => fields.id = Some(self.number(name)?),
-            "client" | "process" => {
-                fields.client = Some(match self.scalar()? {
-                    Scalar::Number(client) if client < 1 << 31 => client as u32,
-                    Scalar::Null => return Err(format!("`{name}` is null")),
-                    client => self.names.client(client.label()),
-                });
-            }
-            "start" => fields.start = Some(self.number(name)?),
-            "key" => {
-                fields.key = Some(match self.scalar()? {
-                    Scalar::Number(key) if key < 1 << 31 => key as u32,
-                    Scalar::Null => return Err("`key` is null".to_owned()),
-                    key => self.names.key(key.label()),
-                });
-            }
-            "op" => fields.op = Some(self.text(name)?),
-            "status" => fields.status = Some(self.text(name)?),
-            "end" => {
-                fields.end = Some(match self.scalar()? {
-                    Scalar::Null => None,
-                    Scalar::Number(end) => Some(end),
-                    _ => return Err("`end` is neither a whole number nor null".to_owned()),
-                });
-            }
-            "out" => fields.out = Some(self.value()?),
-            "val" => {
-                fields.val_is_text = self.peek() == Some(b'"');
-                fields.val = Some(self.value()?);
-            }
-            "old" => fields.old = Some(self.value()?),
-            "seen" => fields.seen = Some(self.value()?),
-            "ok" => fields.ok = Some(self.flag(name)?),
-            "found" => fields.found = Some(self.flag(name)?),
-            _ => self.skip()?,
-        }
-        Ok(())
-    }
-
-    fn peek(&mut self) -> Option<u8> {
-        while let Some(byte) = self.text.get(self.at) {
-            if !byte.is_ascii_whitespace() {
-                return Some(*byte);
-            }
-            self.at += 1;
-        }
-        None
-    }
-
-    fn expect(&mut self, byte: u8) -> Result<(), String> {
-        if self.peek() != Some(byte) {
-            return Err(self.surprise(&format!("`{}`", byte as char)));
-        }
-        self.at += 1;
-        Ok(())
-    }
-
-    fn surprise(&self, wanted: &str) -> String {
-        format!("column {}: expected {wanted}", self.at + 1)
-    }
-
-    fn scalar(&mut self) -> Result<Scalar<'a>, String> {
-        match self.peek() {
-            Some(b'"') => Ok(Scalar::Text(self.string()?)),
-            Some(b'0'..=b'9') => self.digits().map(Scalar::Number),
-            Some(b'-') => {
-                self.at += 1;
-                if !matches!(self.text.get(self.at), Some(b'1'..=b'9')) {
-                    return Err(self.surprise("a whole number"));
-                }
-                Ok(Scalar::Other(Label::Other(format!("-{}", self.digits()?))))
-            }
-            Some(b'{') => self.edn(),
-            _ => {
-                for (word, scalar) in
-                    [("null", Scalar::Null), ("true", Scalar::Flag(true)), ("false", Scalar::Flag(false))]
-                {
-                    if self.text[self.at..].starts_with(word.as_bytes()) {
-                        self.at += word.len();
-                        return Ok(scalar);
-                    }
-                }
-                Err(self.surprise("a whole number, a string, true, false or null"))
-            }
-        }
-    }
-
-    /// `{"edn": "..."}`.
-    fn edn(&mut self) -> Result<Scalar<'a>, String> {
-        self.expect(b'{')?;
-        if self.string()? != "edn" {
-            return Err(self.surprise("{\"edn\": \"...\"}"));
-        }
-        self.expect(b':')?;
-        let spelt = self.string()?;
-        self.expect(b'}')?;
-        let mut reader = Reader::new(spelt.as_bytes());
-        match (reader.next(), reader.next()) {
-            (Ok(Some(Edn::Nil)), Ok(None)) => Ok(Scalar::Null),
-            (Ok(Some(value)), Ok(None)) => Ok(Scalar::Other(value.label())),
-            _ => Err(self.surprise("one value in EDN")),
-        }
-    }
-
-    fn digits(&mut self) -> Result<u64, String> {
-        let begin = self.at;
-        let mut number = 0u64;
-        while let Some(digit @ b'0'..=b'9') = self.text.get(self.at) {
-            let longer = number.checked_mul(10).and_then(|number| number.checked_add(u64::from(digit - b'0')));
-            number = longer.ok_or_else(|| self.surprise("a number below 2^64"))?;
-            self.at += 1;
-        }
-        match self.text.get(self.at) {
-            Some(b'.' | b'e' | b'E') => Err(self.surprise("a whole number")),
-            _ if self.at - begin > 1 && self.text[begin] == b'0' => {
-                Err(self.surprise("a number without leading zeros"))
-            }
-            _ => Ok(number),
-        }
-    }
-
-    fn string(&mut self) -> Result<Cow<'a, str>, String> {
-        self.expect(b'"')?;
-        let begin = self.at;
-        let mut escapes = false;
-        while let Some(byte) = self.text.get(self.at) {
-            match byte {
-                b'"' if escapes => {
-                    self.at += 1;
-                    let text = serde_json::from_slice(&self.text[begin - 1..self.at]);
-                    return text.map(Cow::Owned).map_err(|_| self.surprise("a string with valid escapes"));
-                }
-                b'"' => {
-                    let text = std::str::from_utf8(&self.text[begin..self.at]);
-                    self.at += 1;
-                    return text.map(Cow::Borrowed).map_err(|_| self.surprise("valid UTF-8"));
-                }
-                b'\\' => {
-                    escapes = true;
-                    self.at += 2;
-                }
-                _ => self.at += 1,
-            }
-        }
-        Err(self.surprise("a closing quote"))
-    }
-
-    fn number(&mut self, name: &str) -> Result<u64, String> {
-        match self.scalar()? {
-            Scalar::Number(number) => Ok(number),
-            Scalar::Other(_) => Err(format!("`{name}`: expected a whole number that is not negative")),
-            _ => Err(format!("`{name}` is not a whole number")),
-        }
-    }
-
-    fn text(&mut self, name: &str) -> Result<Cow<'a, str>, String> {
-        match self.scalar()? {
-            Scalar::Text(text) => Ok(text),
+    fn text(&self, name: &str) -> Result<&str, String> {
+        match self {
+            Field::Missing => Err(missing(name)),
+            Field::Text(text) => Ok(text),
             _ => Err(format!("`{name}` is not a string")),
         }
     }
 
-    fn flag(&mut self, name: &str) -> Result<bool, String> {
-        match self.scalar()? {
-            Scalar::Flag(flag) => Ok(flag),
+    fn flag(&self, name: &str) -> Result<Option<bool>, String> {
+        match self {
+            Field::Missing => Ok(None),
+            Field::Flag(flag) => Ok(Some(*flag)),
             _ => Err(format!("`{name}` is neither true nor false")),
         }
     }
 
-    fn value(&mut self) -> Result<Option<u64>, String> {
-        match self.scalar()? {
-            Scalar::Null => Ok(None),
-            Scalar::Number(number) if number < Labels::FIRST => Ok(Some(number)),
-            value => Ok(Some(self.names.value(value.label()))),
+    /// The number of a key or a client; `intern` assigns one to anything but a small whole number.
+    fn index(&self, name: &str, intern: impl FnOnce(Label) -> u32) -> Result<Option<u32>, String> {
+        match self {
+            Field::Null => Err(format!("`{name}` is null")),
+            Field::Number(number) if *number < 1 << 31 => Ok(Some(*number as u32)),
+            other => Ok(other.label().map(intern)),
         }
     }
 
-    /// Skips the value of an unknown field.
-    fn skip(&mut self) -> Result<(), String> {
-        self.peek();
-        let mut values =
-            serde_json::Deserializer::from_slice(&self.text[self.at..]).into_iter::<serde::de::IgnoredAny>();
-        match values.next() {
-            Some(Ok(_)) => {
-                self.at += values.byte_offset();
-                Ok(())
-            }
-            _ => Err(self.surprise("a JSON value")),
+    /// The number of a stored value: `None` if the field is missing, `Some(None)` if it is null.
+    fn value(&self, names: &mut Names) -> Option<Option<u64>> {
+        match self {
+            Field::Missing => None,
+            Field::Number(number) if *number < Labels::FIRST => Some(Some(*number)),
+            other => Some(other.label().map(|label| names.value(label))),
+        }
+    }
+
+    fn label(&self) -> Option<Label> {
+        match self {
+            Field::Missing | Field::Null => None,
+            Field::Flag(flag) => Some(Label::Other(flag.to_string())),
+            Field::Number(number) => Some(Label::Other(number.to_string())),
+            Field::Text(text) => Some(Label::Text(text.to_string())),
+            Field::Other(label) => Some(label.clone()),
+        }
+    }
+}
+
+impl<'de: 'a, 'a> Deserialize<'de> for Field<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Field<'a>, D::Error> {
+        deserializer.deserialize_any(FieldVisitor)
+    }
+}
+
+struct FieldVisitor;
+
+impl<'de> Visitor<'de> for FieldVisitor {
+    type Value = Field<'de>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a whole number below 2^64, a string, true, false or null")
+    }
+
+    fn visit_unit<E>(self) -> Result<Field<'de>, E> {
+        Ok(Field::Null)
+    }
+
+    fn visit_bool<E>(self, flag: bool) -> Result<Field<'de>, E> {
+        Ok(Field::Flag(flag))
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<Field<'de>, E> {
+        Ok(Field::Number(number))
+    }
+
+    fn visit_i64<E>(self, negative: i64) -> Result<Field<'de>, E> {
+        Ok(Field::Other(Label::Other(negative.to_string())))
+    }
+
+    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Field<'de>, E> {
+        Ok(Field::Text(text.into()))
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Field<'de>, E> {
+        Ok(Field::Text(text.to_owned().into()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Field<'de>, A::Error> {
+        let wrong = || de::Error::custom(r#"expected {"edn": "..."} with one value in EDN"#);
+        let (_, text) = map.next_entry::<String, String>()?.filter(|(name, _)| name == "edn").ok_or_else(wrong)?;
+        let mut reader = Reader::new(text.as_bytes());
+        match (reader.next(), reader.next()) {
+            (Ok(Some(Edn::Nil)), Ok(None)) => Ok(Field::Null),
+            (Ok(Some(value)), Ok(None)) => Ok(Field::Other(value.label())),
+            _ => Err(wrong()),
         }
     }
 }

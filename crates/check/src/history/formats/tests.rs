@@ -104,8 +104,9 @@ fn malformed_json_lines_are_refused_with_line_and_reason() {
     refused(&with("\"start\":0", "\"start\":0.5"), 3, "a whole number");
     refused(&with("\"end\":9", "\"end\":99999999999999999999"), 3, "2^64");
     refused(&with("\"end\":9", "\"end\":9999999999999999999"), 3, "146 years");
-    refused(&with("}", ""), 3, "expected `,` or `}`");
-    refused(&with("}", "} x"), 3, "the end of the line");
+    refused(&with("}", ""), 3, "EOF while parsing an object");
+    refused(&with("}", "} x"), 3, "column 81: trailing characters");
+    refused(&with("\"val\":1", "\"val\":1,\"val\":2"), 3, "duplicate field `val`");
     refused(&format!("[{good}]"), 1, "jq -c '.[]'");
     refused(&good.replace("{", "{\n"), 1, "jq -c .");
     refused("", 1, "empty");
