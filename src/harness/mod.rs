@@ -57,7 +57,8 @@ mod variables;
 mod worth;
 
 pub use cluster::{Fresh, Tested, subject};
+pub use models::KeyValue;
 pub use script::{Begun, Cluster, Ending, Names};
-pub use service::{Answer, Call, KeyValue, Object, Service, Unanswered};
+pub use service::{Answer, Call, Object, Service, Unanswered};
 pub use settings::{Inconclusive, Isolation, Place};
 pub use test::Test;

@@ -1,9 +1,8 @@
 //! What a test is told about a service from elsewhere: its nodes, its clients, and what its answers mean.
 
-use super::models::Recorded;
 use crate::check::linearizability::model::Model;
 use crate::host::Host;
-use crate::kv::{self, Response, Tag, Value};
+use crate::kv::{self, Response, Tag};
 use serde::Serialize;
 use std::fmt::Debug;
 use std::future::Future;
@@ -46,7 +45,7 @@ pub trait Service: 'static {
 
 /// A sequential object, and how the operations of a scenario's script translate to it.
 ///
-/// [`KeyValue`] is one; [`models`](super::models) has others.
+/// [`models`](super::models) has ready-made ones.
 pub trait Object: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'static {
     /// What a scripted operation asks of this object. A script knows get, put, delete and cas, on keys, with
     /// values that are unique in the run: a queue may read `put k1=7` as "enqueue 7 in queue 1". Must be a pure
@@ -66,59 +65,8 @@ pub trait Object: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'st
         Response::Done
     }
 
-    /// An operation and its answer, if there was one, in the words of a recorded history, if `schism check` knows the object. If
-    /// all operations on a key can be told like that, its algorithms judge them, which are faster than a search.
-    fn recorded(&self, _op: &Self::Op, _ret: Option<&Self::Ret>) -> Option<Recorded> {
-        None
-    }
-
     /// Whether this is the key-value store itself, for which there are faster and more precise checks.
     const IS_STORE: bool = false;
-}
-
-/// The key-value store: get, put, delete and cas on keys, which are absent at first.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct KeyValue;
-
-impl Model for KeyValue {
-    type State = Option<Value>;
-    type Op = kv::Op;
-    type Ret = Response;
-
-    fn initial(&self) -> Option<Value> {
-        None
-    }
-
-    fn step(&self, state: &Option<Value>, op: &kv::Op, ret: Option<&Response>) -> Option<Option<Value>> {
-        let (after, answer) = match *op {
-            kv::Op::Get { .. } => (*state, Response::Value(*state)),
-            kv::Op::Put { value, .. } => (Some(value), Response::Done),
-            kv::Op::Delete { .. } => (None, Response::Done),
-            kv::Op::Cas { expected, new, .. } if expected == *state => (Some(new), Response::Swapped),
-            kv::Op::Cas { .. } => (*state, Response::Mismatch { found: *state }),
-        };
-        ret.is_none_or(|ret| *ret == answer).then_some(after)
-    }
-
-    fn key(&self, op: &kv::Op) -> u64 {
-        u64::from(op.key().0)
-    }
-
-    fn is_read(&self, op: &kv::Op) -> bool {
-        !op.is_write()
-    }
-}
-
-impl Object for KeyValue {
-    fn operation(&self, op: &kv::Op) -> kv::Op {
-        *op
-    }
-
-    fn outcome(&self, ret: &Response) -> Response {
-        *ret
-    }
-
-    const IS_STORE: bool = true;
 }
 
 /// One attempt of an operation.

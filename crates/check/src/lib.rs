@@ -18,6 +18,10 @@ pub mod transactions;
 pub mod vacuity;
 pub mod versions;
 
+pub use linearizability::Budget;
+pub use linearizability::model::{Evidence, Finding, Invocation, Model, Times};
+pub use models::typed::check;
+
 use schism_trace::{Event, HostId, MessageId, Trace, What};
 use serde::{Deserialize, Serialize};
 

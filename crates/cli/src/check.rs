@@ -11,7 +11,7 @@ use clap::Args;
 use schism::check::linearizability::explain::{self, Extent};
 use schism::check::linearizability::verify::{self, Unconfirmed};
 use schism::check::linearizability::{Budget, Options, Verdict, check_columns};
-use schism::check::models::Model;
+use schism::check::models::NamedModel;
 use schism::history::Columns;
 use schism::history::columns::Ending;
 use schism::history::formats::{Content, Initial, RawHistory};
@@ -177,7 +177,7 @@ impl Check {
     /// Judges the history of an object that is no register.
     fn check_object(
         &self,
-        model: &Model,
+        model: &NamedModel,
         file: &str,
         history: &RawHistory,
         read_s: f64,

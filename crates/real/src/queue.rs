@@ -1,12 +1,8 @@
 //! The verdict on a queue: what writes puts an item in, and what reads takes one out.
 
-use schism::check::linearizability::Budget;
-use schism::check::models::{Evidence, Finding, MODELS};
-use schism::check::{Certificate, CheckName, Violation};
+use schism::check::{Budget, Certificate, CheckName, Finding, Invocation, Model, Violation};
 use schism::harness::Object;
-use schism::harness::models::{Queue, QueueAnswer, QueueOp, Recorded};
-use schism::history::columns::{Ending, NEVER_NS};
-use schism::history::formats::{RawHistory, RawOperation};
+use schism::harness::models::{Queue, QueueAnswer, QueueOp};
 use schism::history::{History, Operation, Status};
 use schism::kv::{Response, Value};
 use schism::run::{Judge, Judged};
@@ -22,13 +18,14 @@ impl Judge for QueueJudge {
             return Judged { linearizable: Some(false), violations };
         }
         let told: Vec<&Operation> = history.operations.iter().filter(|one| one.status != Status::Fail).collect();
-        let operations = told.iter().filter_map(|one| recorded(one)).collect();
-        let model = MODELS.iter().find(|model| model.name == "queue").expect("it is one of them");
-        let judged = model.judge(&RawHistory { operations, ..RawHistory::default() }, budget);
-        match judged.ok().and_then(|mut queues| queues.pop()).map(|queue| queue.finding) {
+        let dialogues: Vec<_> = told.iter().map(|one| dialogue(one)).collect();
+        let calls =
+            told.iter().zip(&dialogues).map(|(one, (op, ret))| Invocation::from_operation(one, op, ret.as_ref()));
+        match Queue.fast_check(&calls.collect::<Vec<_>>(), budget) {
             Some(Finding::Holds) => Judged { linearizable: Some(true), violations },
             Some(Finding::Broken(evidence)) => {
-                let violations = evidence.into_iter().map(|evidence| disorder(evidence, &told)).collect();
+                let violations =
+                    evidence.into_iter().map(|found| found.into_violation(CheckName::Linearizability, &told)).collect();
                 Judged { linearizable: Some(false), violations }
             }
             Some(Finding::Undecided(_)) | None => Judged { linearizable: None, violations },
@@ -45,21 +42,6 @@ fn dialogue(operation: &Operation) -> (QueueOp, Option<QueueAnswer>) {
         (QueueOp::Dequeue, _) => QueueAnswer::Empty,
     };
     (asked, operation.outcome().map(answer))
-}
-
-fn recorded(operation: &Operation) -> Option<RawOperation> {
-    let (op, ret) = dialogue(operation);
-    let Recorded { f, asked, told, .. } = Queue.recorded(&op, ret.as_ref())?;
-    let (ending, end_ns) = if ret.is_some() { (Ending::Ok, operation.end_ns) } else { (Ending::Info, NEVER_NS) };
-    let (process, start_ns) = (operation.client, operation.start_ns);
-    Some(RawOperation { line: 0, process, f: f.into(), key: None, asked, told, ending, start_ns, end_ns })
-}
-
-fn disorder(evidence: Evidence, told: &[&Operation]) -> Violation {
-    let operations = evidence.operations.iter().map(|at| told[*at].id).collect();
-    let at_ns = evidence.operations.iter().filter_map(|at| told[*at].outcome().map(|_| told[*at].end_ns)).max();
-    let certificate = Certificate { sentence: evidence.sentence, operations, at_ns, ..Certificate::default() };
-    Violation { check: CheckName::Linearizability, certificate }
 }
 
 /// The items that were acknowledged and never came out, although somebody found the queue empty later. Each dequeue without an answer

@@ -4,9 +4,12 @@ use super::Budget;
 use super::keys::{Instant, NEVER};
 use super::search::{Found, Interval, Machine, search};
 use super::states::{Set, States};
+use crate::history::Operation;
 use crate::history::columns::LATEST_NS;
+use crate::{Certificate, CheckName, Violation};
 use std::collections::BTreeMap;
 use std::hash::Hash;
+use std::ops::Range;
 
 /// A sequential object. Operations on different keys do not interact, so each key is checked alone.
 pub trait Model {
@@ -48,6 +51,13 @@ pub trait Model {
     fn is_read(&self, _op: &Self::Op) -> bool {
         false
     }
+
+    /// Decides the history of one key, given in order of invocation, by an algorithm that is faster than the search. Returns
+    /// `None` if there is no such algorithm for this history; [`check`](crate::check) then searches, as it does after
+    /// [`Finding::Undecided`].
+    fn fast_check(&self, _history: &[Invocation<&Self::Op, &Self::Ret>], _budget: Budget) -> Option<Finding> {
+        None
+    }
 }
 
 /// When an operation was called and when it returned, in nanoseconds since the start of the run. It takes effect at
@@ -63,6 +73,8 @@ pub struct Times {
 /// One operation on a modelled object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invocation<Op, Ret> {
+    /// The client that invoked it. It appears in explanations only.
+    pub client: u32,
     /// The operation that was requested.
     pub op: Op,
     /// The answer; `None` if the outcome is unknown: it may take effect at any later time, or never.
@@ -71,6 +83,74 @@ pub struct Invocation<Op, Ret> {
     pub start_ns: u64,
     /// When it was answered, in nanoseconds; ignored without an answer.
     pub end_ns: u64,
+}
+
+impl<Op, Ret> Invocation<Op, Ret> {
+    /// An operation that was invoked at `time_ns.start` and returned `ret` at `time_ns.end`.
+    pub fn ok(client: u32, time_ns: Range<u64>, op: Op, ret: Ret) -> Self {
+        Invocation { client, op, ret: Some(ret), start_ns: time_ns.start, end_ns: time_ns.end }
+    }
+
+    /// An operation whose outcome is unknown, such as one that timed out. Leave out operations that definitely failed.
+    pub fn unknown(client: u32, start_ns: u64, op: Op) -> Self {
+        Invocation { client, op, ret: None, start_ns, end_ns: u64::MAX }
+    }
+
+    /// An operation of a run's history, with the request and response that it stands for.
+    pub fn from_operation(operation: &Operation, op: Op, ret: Option<Ret>) -> Self {
+        let Operation { client, start_ns, end_ns, .. } = *operation;
+        Invocation { client, op, ret, start_ns, end_ns }
+    }
+
+    /// Borrows the request and the response.
+    pub fn as_ref(&self) -> Invocation<&Op, &Ret> {
+        self.with(&self.op, self.ret.as_ref())
+    }
+
+    /// The same client and times with another request and response.
+    pub(crate) fn with<O, R>(&self, op: O, ret: Option<R>) -> Invocation<O, R> {
+        Invocation { client: self.client, op, ret, start_ns: self.start_ns, end_ns: self.end_ns }
+    }
+}
+
+/// The result of checking a history against a model.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Finding {
+    /// The history is consistent with the model.
+    Holds,
+    /// The history violates the model. There is at least one piece of evidence.
+    Broken(Vec<Evidence>),
+    /// The history could not be decided, for this reason. Never a pass.
+    Undecided(String),
+}
+
+/// The explanation of a violation: enough for a person to verify it by hand.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// The argument, in one sentence.
+    pub sentence: String,
+    /// The operations that it names, as indices into the history.
+    pub operations: Vec<usize>,
+    /// Another object with the same operations that allows this history, such as a semaphore for a lock. If the model was
+    /// only guessed, the violation must not be reported.
+    pub explained_by: Option<String>,
+}
+
+impl Evidence {
+    /// A sentence and the indices of the operations that it names.
+    pub fn new(sentence: String, operations: &[usize]) -> Evidence {
+        Evidence { sentence, operations: operations.to_vec(), explained_by: None }
+    }
+
+    /// The violation of a run. `checked` are the run's operations, in the order of the history that was checked.
+    pub fn into_violation(self, check: CheckName, checked: &[&Operation]) -> Violation {
+        let named = || self.operations.iter().map(|at| checked[*at]);
+        let at_ns = named().filter(|operation| operation.outcome().is_some()).map(|operation| operation.end_ns).max();
+        let operations = named().map(|operation| operation.id).collect();
+        let certificate = Certificate { sentence: self.sentence, operations, at_ns, ..Certificate::default() };
+        Violation { check, certificate }
+    }
 }
 
 /// What is known about one key of a modelled object.
@@ -84,7 +164,7 @@ pub enum ModelAnswer {
     Unknown,
 }
 
-/// Checks a history of a modelled object. Returns an answer for each key, ascending.
+/// Searches for an order of each key's operations, without [`Model::fast_check`]. Returns an answer for each key, ascending.
 pub fn check_model<M: Model>(
     model: &M,
     history: &[Invocation<M::Op, M::Ret>],
@@ -143,7 +223,7 @@ impl<'a, M: Model> Modelled<'a, M> {
 
     /// All states to which an operation may lead from these.
     fn next(&self, now: &[M::State], operation: u32) -> Vec<M::State> {
-        let Invocation { op, ret, start_ns, end_ns } = self.call(operation);
+        let Invocation { op, ret, start_ns, end_ns, .. } = self.call(operation);
         let times = Times { called_ns: *start_ns, returned_ns: ret.as_ref().map(|_| *end_ns) };
         now.iter().flat_map(|state| self.model.steps(state, op, ret.as_ref(), times)).collect()
     }
@@ -208,266 +288,4 @@ impl<M: Model> Machine for Modelled<'_, M> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::collections::VecDeque;
-
-    /// A queue per key: `Some` enqueues, `None` dequeues.
-    struct Queue;
-
-    impl Model for Queue {
-        type State = VecDeque<u32>;
-        type Op = (u64, Option<u32>);
-        type Ret = Option<u32>;
-
-        fn initial(&self) -> VecDeque<u32> {
-            VecDeque::new()
-        }
-
-        fn step(&self, state: &VecDeque<u32>, op: &Self::Op, ret: Option<&Option<u32>>) -> Option<VecDeque<u32>> {
-            let mut after = state.clone();
-            let answer = match op.1 {
-                Some(item) => {
-                    after.push_back(item);
-                    None
-                }
-                None => after.pop_front(),
-            };
-            ret.is_none_or(|ret| *ret == answer).then_some(after)
-        }
-
-        fn key(&self, op: &Self::Op) -> u64 {
-            op.0
-        }
-    }
-
-    fn call(
-        op: Option<u32>,
-        ret: Option<Option<u32>>,
-        start_ns: u64,
-        end_ns: u64,
-    ) -> Invocation<(u64, Option<u32>), Option<u32>> {
-        Invocation { op: (4, op), ret, start_ns, end_ns }
-    }
-
-    #[test]
-    fn a_queue_that_overtakes_is_refuted_and_one_that_does_not_gets_an_order() {
-        let mut history =
-            vec![call(Some(1), Some(None), 0, 5), call(Some(2), Some(None), 6, 9), call(None, Some(Some(2)), 10, 20)];
-        assert_eq!(check_model(&Queue, &history, Budget::default()), [(4, ModelAnswer::Violation)]);
-        // If the first enqueue had still been running, the second could have come first.
-        history[0].end_ns = 7;
-        let order = ModelAnswer::Linearizable(vec![1, 0, 2]);
-        assert_eq!(check_model(&Queue, &history, Budget::default()), [(4, order)]);
-        // Or if it is unknown whether it happened.
-        history[0] = call(Some(1), None, 0, 0);
-        let [(4, ModelAnswer::Linearizable(_))] = check_model(&Queue, &history, Budget::default())[..] else {
-            panic!("an enqueue of unknown outcome need not have happened");
-        };
-        // Or did, if its item comes out.
-        let seen = [call(Some(1), None, 0, 0), call(None, Some(Some(1)), 10, 20)];
-        assert_eq!(check_model(&Queue, &seen, Budget::default()), [(4, ModelAnswer::Linearizable(vec![0, 1]))]);
-        let spent = Budget { steps: 1, ..Budget::default() };
-        assert_eq!(check_model(&Queue, &history, spent), [(4, ModelAnswer::Unknown)]);
-    }
-
-    /// A bag: elements come out in any order. `Some` puts, `None` takes and answers what it took.
-    struct Bag;
-
-    impl Model for Bag {
-        type State = Vec<u32>;
-        type Op = Option<u32>;
-        type Ret = Option<u32>;
-
-        fn initial(&self) -> Vec<u32> {
-            Vec::new()
-        }
-
-        fn step(&self, _: &Vec<u32>, _: &Option<u32>, _: Option<&Option<u32>>) -> Option<Vec<u32>> {
-            unreachable!("it branches")
-        }
-
-        fn steps(&self, bag: &Vec<u32>, op: &Option<u32>, ret: Option<&Option<u32>>, _times: Times) -> Vec<Vec<u32>> {
-            let without =
-                |at: usize| bag.iter().enumerate().filter(move |(other, _)| *other != at).map(|(_, item)| *item);
-            match op {
-                Some(item) => vec![bag.iter().copied().chain([*item]).collect()],
-                // If a caller did not learn which element it took, several bags are possible.
-                None => (0..bag.len())
-                    .filter(|at| ret.is_none_or(|ret| *ret == Some(bag[*at])))
-                    .map(|at| without(at).collect())
-                    .collect(),
-            }
-        }
-    }
-
-    #[test]
-    fn the_search_learns_what_a_model_says_of_itself() {
-        let call = |op| Invocation { op, ret: None, start_ns: 0, end_ns: 0 };
-        let history = [call(true), call(false)];
-        let states = States::new(vec![None], 1 << 20);
-        let mut machine = Modelled { model: &Coin, history: &history, operations: &[0, 1], states, copied: 0 };
-        assert_eq!([machine.is_read(0), machine.is_read(1)], [false, true]);
-        let tossed = machine.step(0, 0).unwrap();
-        assert_eq!([machine.narrows(0), machine.narrows(tossed)], [false, true], "only what is open can be narrowed");
-        assert_eq!(machine.step(0, 0), Some(tossed), "what leads to the same states has their number");
-    }
-
-    /// A log whose state is the whole list. An append answers its index, a read everything.
-    struct Log {
-        grows: bool,
-    }
-
-    impl Model for Log {
-        type State = Vec<String>;
-        type Op = Option<u64>;
-        type Ret = Vec<String>;
-
-        fn initial(&self) -> Vec<String> {
-            Vec::new()
-        }
-
-        fn step(&self, log: &Vec<String>, append: &Option<u64>, ret: Option<&Vec<String>>) -> Option<Vec<String>> {
-            let mut after = log.clone();
-            after.extend(append.map(|record| format!("record {record}")));
-            ret.is_none_or(|ret| *ret == after).then_some(after)
-        }
-
-        fn is_too_late(&self, log: &Vec<String>, _: &Option<u64>, ret: &Vec<String>) -> bool {
-            self.grows && !ret.starts_with(log)
-        }
-
-        fn is_read(&self, append: &Option<u64>) -> bool {
-            append.is_none()
-        }
-    }
-
-    /// A thousand records, of which every `unknown`th append got no answer; every second of these happened.
-    fn long(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
-        let mut log = Vec::new();
-        let call = |record: u64| {
-            let is_unknown = record % unknown == unknown - 1;
-            if !is_unknown || record.is_multiple_of(2) {
-                log.push(format!("record {record}"));
-            }
-            let op = (!record.is_multiple_of(7) || is_unknown).then_some(record);
-            if op.is_none() {
-                log.pop();
-            }
-            let ret = (!is_unknown).then(|| log.clone());
-            Invocation { op, ret, start_ns: 10 * record + 7 * record % 40, end_ns: 10 * record + 41 }
-        };
-        (0..1_000).map(call).collect()
-    }
-
-    #[test]
-    fn a_log_whose_state_is_all_of_it_keeps_within_the_budget() {
-        let mut history = long(33);
-        // Less than all states take: they are made again when they are missed.
-        let budget = Budget { memory_bytes: 4 << 20, ..Budget::default() };
-        let [(0, ModelAnswer::Linearizable(_))] = check_model(&Log { grows: false }, &history, budget)[..] else {
-            panic!("unknown outcomes are no violation");
-        };
-        history[990].ret.as_mut().unwrap().remove(3);
-        let lost = check_model(&Log { grows: true }, &history, Budget { memory_bytes: 64 << 20, ..budget });
-        assert_eq!(lost, [(0, ModelAnswer::Violation)]);
-        let tight = Budget { memory_bytes: 1 << 10, ..budget };
-        assert_eq!(check_model(&Log { grows: true }, &history, tight), [(0, ModelAnswer::Unknown)]);
-    }
-
-    #[test]
-    fn a_model_may_branch() {
-        let call = |op, ret, start_ns| Invocation { op, ret, start_ns, end_ns: start_ns + 1 };
-        let put = |item, at| call(Some(item), Some(None), at);
-        let history =
-            |second| vec![put(1, 0), put(2, 2), put(3, 4), call(None, None, 6), call(None, Some(Some(second)), 8)];
-        for taken in [1, 2, 3] {
-            let answers = check_model(&Bag, &history(taken), Budget::default());
-            assert!(matches!(answers[..], [(0, ModelAnswer::Linearizable(_))]), "{taken}: {answers:?}");
-        }
-        assert_eq!(check_model(&Bag, &history(4), Budget::default()), [(0, ModelAnswer::Violation)]);
-        let mut all = history(1);
-        all.extend([call(None, Some(Some(2)), 10), call(None, Some(Some(3)), 12)]);
-        assert!(matches!(check_model(&Bag, &all, Budget::default())[..], [(0, ModelAnswer::Linearizable(_))]));
-        all.push(call(None, Some(Some(3)), 14));
-        assert_eq!(check_model(&Bag, &all, Budget::default()), [(0, ModelAnswer::Violation)]);
-    }
-
-    /// A coin that may lie on either side until a client looks.
-    struct Coin;
-
-    impl Model for Coin {
-        type State = Option<bool>;
-        type Op = bool;
-        type Ret = bool;
-
-        fn initial(&self) -> Option<bool> {
-            None
-        }
-
-        fn step(&self, _: &Option<bool>, _: &bool, _: Option<&bool>) -> Option<Option<bool>> {
-            unreachable!("it branches")
-        }
-
-        /// `true` tosses, `false` looks.
-        fn steps(&self, side: &Option<bool>, toss: &bool, ret: Option<&bool>, _: Times) -> Vec<Option<bool>> {
-            match (toss, side) {
-                (true, _) => vec![Some(false), Some(true)],
-                (false, Some(side)) if ret.is_none_or(|ret| ret == side) => vec![Some(*side)],
-                (false, _) => Vec::new(),
-            }
-        }
-
-        fn is_read(&self, toss: &bool) -> bool {
-            !toss
-        }
-    }
-
-    #[test]
-    fn a_read_may_narrow_what_a_branch_left_open() {
-        let call = |op, ret, start_ns| Invocation { op, ret: Some(ret), start_ns, end_ns: start_ns + 1 };
-        for side in [false, true] {
-            let seen = [call(true, true, 0), call(false, side, 2), call(false, side, 4)];
-            let answers = check_model(&Coin, &seen, Budget::default());
-            assert!(matches!(answers[..], [(0, ModelAnswer::Linearizable(_))]), "{answers:?}");
-            let turned = [call(true, true, 0), call(false, side, 2), call(false, !side, 4)];
-            assert_eq!(check_model(&Coin, &turned, Budget::default()), [(0, ModelAnswer::Violation)]);
-        }
-    }
-
-    /// A lease of 10 ns. `true` requests it, and succeeds only if no other client holds it any more. The state is the
-    /// earliest and the latest time at which it ends.
-    struct Lease;
-
-    impl Model for Lease {
-        type State = u64;
-        type Op = ();
-        type Ret = bool;
-
-        fn initial(&self) -> u64 {
-            0
-        }
-
-        fn step(&self, _: &u64, (): &(), _: Option<&bool>) -> Option<u64> {
-            unreachable!("it looks at times")
-        }
-
-        fn steps(&self, ends_ns: &u64, (): &(), ret: Option<&bool>, times: Times) -> Vec<u64> {
-            let granted = times.returned_ns.is_none_or(|at_ns| at_ns >= *ends_ns).then(|| times.called_ns + 10);
-            match ret {
-                Some(false) => vec![*ends_ns],
-                _ => granted.into_iter().collect(),
-            }
-        }
-    }
-
-    #[test]
-    fn a_model_may_look_at_times() {
-        let call = |start_ns| Invocation { op: (), ret: Some(true), start_ns, end_ns: start_ns + 1 };
-        let [(_, ModelAnswer::Linearizable(_))] = check_model(&Lease, &[call(0), call(20)], Budget::default())[..]
-        else {
-            panic!("the first lease is over");
-        };
-        assert_eq!(check_model(&Lease, &[call(0), call(5)], Budget::default()), [(0, ModelAnswer::Violation)]);
-    }
-}
+mod tests;

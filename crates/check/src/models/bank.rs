@@ -4,13 +4,103 @@
 //! below zero (Jepsen's `bank`). Which total is right is not in a history: it is the one that most reads have, and no less than
 //! what was transferred at once.
 
-use super::{Evidence, Finding, Model, Object};
+use super::events::{NamedModel, Object};
+use super::timeline::Timeline;
 use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
+use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub(super) const MODEL: Model = Model {
+/// Accounts between which money is moved. None is ever overdrawn, and a read sees all of them at one moment.
+#[derive(Debug, Clone, Copy)]
+pub struct Bank {
+    /// How many accounts there are, at least 2.
+    pub accounts: usize,
+    /// What each holds at first. The service must begin with it.
+    pub opening: u64,
+}
+
+/// Five accounts with 100 each.
+impl Default for Bank {
+    fn default() -> Bank {
+        Bank { accounts: 5, opening: 100 }
+    }
+}
+
+/// What a [`Bank`] is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BankOp {
+    /// Move money between two accounts, which are counted from 0.
+    Transfer {
+        /// The account that pays.
+        from: usize,
+        /// The account that is paid.
+        to: usize,
+        /// How much.
+        amount: u64,
+    },
+    /// Tell the balances of all accounts.
+    Read,
+}
+
+/// What a [`Bank`] answers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BankAnswer {
+    /// The money was moved.
+    Transferred,
+    /// There was too little in the account, so nothing was moved.
+    TooLittle,
+    /// The balances of all accounts, in order.
+    Balances(Vec<u64>),
+}
+
+impl Model for Bank {
+    type State = Vec<u64>;
+    type Op = BankOp;
+    type Ret = BankAnswer;
+
+    fn initial(&self) -> Vec<u64> {
+        vec![self.opening; self.accounts]
+    }
+
+    fn step(&self, balances: &Vec<u64>, op: &BankOp, ret: Option<&BankAnswer>) -> Option<Vec<u64>> {
+        let mut after = balances.clone();
+        let answer = match *op {
+            BankOp::Transfer { from, amount, .. } if balances[from] < amount => BankAnswer::TooLittle,
+            BankOp::Transfer { from, to, amount } => {
+                after[from] -= amount;
+                after[to] += amount;
+                BankAnswer::Transferred
+            }
+            BankOp::Read => BankAnswer::Balances(balances.clone()),
+        };
+        ret.is_none_or(|ret| *ret == answer).then_some(after)
+    }
+
+    fn is_read(&self, op: &BankOp) -> bool {
+        matches!(op, BankOp::Read)
+    }
+
+    /// Only refutes: equal totals do not show that there is an order.
+    fn fast_check(&self, history: &[Invocation<&BankOp, &BankAnswer>], _: Budget) -> Option<Finding> {
+        let mut reads = Vec::new();
+        for (at, call) in history.iter().enumerate() {
+            match (call.op, call.ret) {
+                (BankOp::Read, Some(BankAnswer::Balances(balances))) => {
+                    let total = balances.iter().copied().map(i128::from).sum();
+                    reads.push(Read { at, total, has_accounts: !balances.is_empty() });
+                }
+                (BankOp::Read, Some(_)) => return None,
+                _ => {}
+            }
+        }
+        Some(Finding::Broken(vec![total_changed(&Timeline::new(history), &reads)?]))
+    }
+}
+
+pub(super) const MODEL: NamedModel = NamedModel {
     name: "bank",
     object: "a bank, by its totals",
     promise: "snapshot-isolated",
@@ -106,7 +196,7 @@ fn too_little(object: &Object, reads: &[Read]) -> Option<Evidence> {
     Some(Evidence { sentence, operations: vec![transfer, read.at], explained_by })
 }
 
-fn total_changed(object: &Object, reads: &[Read]) -> Option<Evidence> {
+fn total_changed(timeline: &Timeline, reads: &[Read]) -> Option<Evidence> {
     let mut times: BTreeMap<i128, usize> = BTreeMap::new();
     reads.iter().for_each(|read| *times.entry(read.total).or_default() += 1);
     let most = times.values().copied().max()?;
@@ -114,9 +204,9 @@ fn total_changed(object: &Object, reads: &[Read]) -> Option<Evidence> {
     let other = reads.iter().find(|read| read.total != usual.total)?;
     let sentence = format!(
         "{} read {} in all accounts together, and {} read {}: no transfer changes the total",
-        object.who(other.at),
+        timeline.who(other.at),
         other.total,
-        object.who(usual.at),
+        timeline.who(usual.at),
         usual.total
     );
     Some(Evidence::new(sentence, &[usual.at, other.at]))

@@ -10,16 +10,151 @@
 //! An add may answer the sum, after it or before it. Somebody read that while the add was under way, so it is a read as well,
 //! and a contradiction among such reads is one of the counter. If there is none, the search decides.
 
+use super::events::{NamedModel, Object};
 use super::order::{self, Call};
-use super::{Evidence, Finding, Model, Object};
+use super::timeline::Timeline;
 use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
-use crate::linearizability::model::Model as Sequential;
+use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 
-pub(super) const MODEL: Model = Model {
+/// A number that begins at 0 and to which is added. An answer is the total after the operation; `None` if the service does not
+/// tell it when something is added.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Counter;
+
+/// What a [`Counter`] is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CounterOp {
+    /// Add this much.
+    Add(u64),
+    /// Tell the total.
+    Read,
+}
+
+impl Model for Counter {
+    type State = u64;
+    type Op = CounterOp;
+    type Ret = Option<u64>;
+
+    fn initial(&self) -> u64 {
+        0
+    }
+
+    fn step(&self, total: &u64, op: &CounterOp, ret: Option<&Option<u64>>) -> Option<u64> {
+        let after = match op {
+            CounterOp::Add(amount) => total + amount,
+            CounterOp::Read => *total,
+        };
+        let is_silent = matches!(op, CounterOp::Add(_)) && ret == Some(&None);
+        (is_silent || ret.is_none_or(|told| *told == Some(after))).then_some(after)
+    }
+
+    fn is_too_late(&self, total: &u64, op: &CounterOp, ret: &Option<u64>) -> bool {
+        let added = if let CounterOp::Add(amount) = op { *amount } else { 0 };
+        ret.is_some_and(|told| told < total + added)
+    }
+
+    fn is_read(&self, op: &CounterOp) -> bool {
+        matches!(op, CounterOp::Read)
+    }
+
+    fn fast_check(&self, history: &[Invocation<&CounterOp, &Option<u64>>], budget: Budget) -> Option<Finding> {
+        let signed = |call: &Invocation<&CounterOp, &Option<u64>>| match (*call.op, call.ret) {
+            (CounterOp::Add(amount), None | Some(None)) => {
+                Some(call.with(PnCounterOp::Add(amount.try_into().ok()?), call.ret.map(|_| None)))
+            }
+            (CounterOp::Read, Some(Some(total))) => {
+                Some(call.with(PnCounterOp::Read, Some(Some((*total).try_into().ok()?))))
+            }
+            (CounterOp::Read, None) => Some(call.with(PnCounterOp::Read, None)),
+            // An add that returns the total fixes its own place, which makes the search fast.
+            _ => None,
+        };
+        let history: Vec<_> = history.iter().map(signed).collect::<Option<_>>()?;
+        let timeline = Timeline::new(&history);
+        let counter = Observed::typed(&timeline, &history);
+        (!counter.reads.is_empty() && !counter.overflows()).then(|| counter.decide(budget))
+    }
+}
+
+/// A [`Counter`] that can also be decremented. It is checked by search, or for eventual consistency.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct PnCounter;
+
+/// A request to a [`PnCounter`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PnCounterOp {
+    /// Add this much, which may be negative.
+    Add(i64),
+    /// Return the total.
+    Read,
+}
+
+impl Model for PnCounter {
+    type State = i64;
+    type Op = PnCounterOp;
+    type Ret = Option<i64>;
+
+    fn initial(&self) -> i64 {
+        0
+    }
+
+    fn step(&self, total: &i64, op: &PnCounterOp, ret: Option<&Option<i64>>) -> Option<i64> {
+        match (op, ret) {
+            (PnCounterOp::Add(delta), None | Some(None)) => total.checked_add(*delta),
+            (PnCounterOp::Add(delta), Some(told)) => told.filter(|told| total.checked_add(*delta) == Some(*told)),
+            (PnCounterOp::Read, _) => ret.is_none_or(|told| *told == Some(*total)).then_some(*total),
+        }
+    }
+
+    fn is_read(&self, op: &PnCounterOp) -> bool {
+        *op == PnCounterOp::Read
+    }
+}
+
+impl PnCounter {
+    /// Checks eventual consistency, as Maelstrom's `pn-counter` does: a read lies within what the adds that had begun can sum
+    /// to, and a final read is the sum of all acknowledged adds and some of unknown outcome. Returns the first violation of each
+    /// of the two rules. Time and memory grow with the number of different sums that the adds of unknown outcome can make.
+    ///
+    /// `final_reads` is as in [`Set::check_eventual`](super::Set::check_eventual).
+    pub fn check_eventual(
+        &self,
+        history: &[Invocation<PnCounterOp, Option<i64>>],
+        final_reads: &[(usize, String)],
+    ) -> Vec<Evidence> {
+        let timeline = Timeline::new(history);
+        let counter = Observed::typed(&timeline, history);
+        let invented = counter.bounds(true).find(|((_, sum), least, most)| sum < least || sum > most);
+        let invented = invented.map(|((at, sum), least, most)| {
+            let bound = if sum > most { format!("at most {most}") } else { format!("at least {least}") };
+            Evidence::new(format!("{} read {sum}, and {bound} had been added", timeline.answered(at)), &[at])
+        });
+        let (acknowledged, unknown): (Vec<Number>, Vec<Number>) =
+            counter.adds.iter().partition(|(at, _)| timeline.is_ok(*at));
+        let known = acknowledged.iter().fold(0i64, |sum, (_, delta)| sum.saturating_add(*delta));
+        let mut sums = BTreeSet::from([known]);
+        for (_, delta) in unknown {
+            sums.extend(sums.iter().map(|sum| sum.saturating_add(delta)).collect::<Vec<_>>());
+        }
+        let lost = final_reads.iter().find_map(|(at, replica)| {
+            let sum = history[*at].ret.flatten().filter(|sum| !sums.contains(sum))?;
+            let sentence = format!(
+                "{} read {sum} at {replica} in the end, and {known} had been acknowledged as added{}",
+                timeline.answered(*at),
+                if sums.len() > 1 { ", which what is of unknown outcome does not explain" } else { "" }
+            );
+            Some(Evidence::new(sentence, &[*at]))
+        });
+        invented.into_iter().chain(lost).collect()
+    }
+}
+
+pub(super) const MODEL: NamedModel = NamedModel {
     name: "counter",
     object: "a counter",
     promise: "linearizable",
@@ -42,17 +177,18 @@ pub(super) const MODEL: Model = Model {
 /// An operation's place with what it added, or with the sum that it read.
 type Number = (usize, i64);
 
-struct Counter<'a> {
-    object: &'a Object<'a>,
+#[derive(Clone)]
+struct Observed<'a> {
+    timeline: &'a Timeline<'a>,
     adds: Vec<Number>,
     /// Also adds that answered a sum.
     reads: Vec<Number>,
-    /// Whether there are such adds.
-    tells: bool,
+    /// The places of those adds, ascending.
+    telling: Vec<usize>,
 }
 
 fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    let counter = Counter::read(object)?;
+    let counter = Observed::read(object)?;
     if counter.reads.is_empty() {
         return Ok(Finding::Undecided("the counter was never read".to_owned()));
     }
@@ -65,7 +201,7 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
     }
     if matches!(finding, Finding::Broken(_))
         && object.history.tells_sums
-        && counter.without_sums().is_some_and(|counter| counter.decide(budget) == Finding::Holds)
+        && counter.without_sums(object).is_some_and(|counter| counter.decide(budget) == Finding::Holds)
     {
         return Ok(Finding::Undecided("an inc was answered 1, which may be what it added, or the sum".to_owned()));
     }
@@ -101,20 +237,38 @@ impl Sums {
     }
 }
 
-impl<'a> Counter<'a> {
-    fn read(object: &'a Object<'a>) -> Result<Counter<'a>, FormatError> {
+impl<'a> Observed<'a> {
+    fn new(timeline: &'a Timeline<'a>) -> Observed<'a> {
+        Observed { timeline, adds: Vec::new(), reads: Vec::new(), telling: Vec::new() }
+    }
+
+    /// The adds and the acknowledged reads of a typed history. Sums that adds return are ignored.
+    fn typed(timeline: &'a Timeline<'a>, history: &[Invocation<PnCounterOp, Option<i64>>]) -> Observed<'a> {
+        let mut counter = Observed::new(timeline);
+        for (at, call) in history.iter().enumerate() {
+            match call.op {
+                PnCounterOp::Add(0) => {}
+                PnCounterOp::Add(delta) => counter.adds.push((at, delta)),
+                PnCounterOp::Read => counter.reads.extend(call.ret.flatten().map(|sum| (at, sum))),
+            }
+        }
+        counter
+    }
+
+    fn read(object: &'a Object<'a>) -> Result<Observed<'a>, FormatError> {
         // Some repeat what was added, and then all do.
         let is_sum = |add: &&&RawOperation| {
             let is_number = matches!((&add.asked, &add.told), (Edn::Integer(_), Edn::Integer(_)));
             &*add.f == "add" && add.ending == Ending::Ok && is_number && add.told != add.asked
         };
         let tells = object.history.tells_sums || object.operations.iter().any(|add| is_sum(&add));
-        let mut counter = Counter { object, adds: Vec::new(), reads: Vec::new(), tells };
+        let mut counter = Observed::new(object);
         for (at, operation) in object.operations.iter().enumerate() {
             if let ("add", Ending::Ok, Edn::Integer(sum)) = (&*operation.f, operation.ending, &operation.told)
                 && tells
             {
                 counter.reads.push((at, *sum));
+                counter.telling.push(at);
             }
             match (&*operation.f, operation.ending, operation.given(), &operation.told) {
                 ("add", Ending::Fail, ..) | ("read", Ending::Fail | Ending::Info, ..) => {}
@@ -133,31 +287,39 @@ impl<'a> Counter<'a> {
                 }
             }
         }
-        let most = counter.adds.iter().try_fold(0i64, |sum, (_, delta)| sum.checked_add(delta.checked_abs()?));
-        match (most, counter.adds.first()) {
-            (None, Some((at, _))) => object.refuse(*at, "what is added to this counter makes more than 2^63"),
+        match counter.adds.first() {
+            Some((at, _)) if counter.overflows() => {
+                object.refuse(*at, "what is added to this counter makes more than 2^63")
+            }
             _ => Ok(counter),
         }
     }
 
+    fn overflows(&self) -> bool {
+        self.adds.iter().try_fold(0i64, |sum, (_, delta)| sum.checked_add(delta.checked_abs()?)).is_none()
+    }
+
+    fn is_telling(&self, at: usize) -> bool {
+        self.telling.binary_search(&at).is_ok()
+    }
+
     /// The same, if the answers to all adds may only repeat what they added.
-    fn without_sums(&self) -> Option<Counter<'a>> {
-        let is_read = |at: usize| &*self.object.operations[at].f == "read";
-        let (reads, told): (Vec<Number>, Vec<Number>) = self.reads.iter().partition(|(at, _)| is_read(*at));
-        let are_repeated = told.iter().all(|(at, sum)| self.object.operations[*at].asked == Edn::Integer(*sum));
-        are_repeated.then(|| Counter { object: self.object, adds: self.adds.clone(), reads, tells: false })
+    fn without_sums(&self, object: &Object) -> Option<Observed<'a>> {
+        let (told, reads): (Vec<Number>, Vec<Number>) = self.reads.iter().partition(|(at, _)| self.is_telling(*at));
+        let are_repeated = told.iter().all(|(at, sum)| object.operations[*at].asked == Edn::Integer(*sum));
+        are_repeated.then(|| Observed { reads, telling: Vec::new(), ..self.clone() })
     }
 
     /// What the counter had before anybody added to it, if that would explain everything.
     fn began_at(&self, budget: Budget) -> Option<i64> {
-        let (at, first) = *self.reads.iter().min_by_key(|(at, _)| self.object.end(*at))?;
+        let (at, first) = *self.reads.iter().min_by_key(|(at, _)| self.timeline.end(*at))?;
         // Only who read before all adds has seen it.
-        if self.adds.iter().any(|add| self.object.begin(add.0) < self.object.end(at)) {
+        if self.adds.iter().any(|add| self.timeline.begin(add.0) < self.timeline.end(at)) {
             return None;
         }
         let since = |(at, sum): &Number| Some((*at, sum.checked_sub(first)?));
         let reads = self.reads.iter().map(since).collect::<Option<_>>()?;
-        let counter = Counter { object: self.object, adds: self.adds.clone(), reads, tells: self.tells };
+        let counter = Observed { reads, ..self.clone() };
         (counter.decide(budget) == Finding::Holds).then_some(first)
     }
 
@@ -169,7 +331,7 @@ impl<'a> Counter<'a> {
         let disorder = if are_ones { self.disorder() } else { None };
         let mut finding = match disorder {
             Some(evidence) => Finding::Broken(vec![evidence]),
-            None if are_ones && !self.tells => Finding::Holds,
+            None if are_ones && self.telling.is_empty() => Finding::Holds,
             None => self.search(budget),
         };
         if let Finding::Broken(evidence) = &mut finding {
@@ -182,19 +344,19 @@ impl<'a> Counter<'a> {
     /// By each read the least and the most that it may have shown: what was there for certain, and what may have been. `are_late`
     /// allows for adds that are shown late, or never.
     fn bounds(&self, are_late: bool) -> impl Iterator<Item = (Number, i64, i64)> {
-        let object = self.object;
+        let timeline = self.timeline;
         let numbers = |is_wanted: fn(i64) -> bool, instant: &dyn Fn(usize) -> u64| {
             Sums::of(
                 self.adds.iter().filter(|add| is_wanted(add.1)).map(|(at, delta)| (instant(*at), *delta)).collect(),
             )
         };
-        let begin = |at| object.begin(at);
-        let end = |at| if are_late { u64::MAX } else { object.end(at) };
+        let begin = |at| timeline.begin(at);
+        let end = |at| if are_late { u64::MAX } else { timeline.end(at) };
         let (up_begun, up_ended) = (numbers(|delta| delta > 0, &begin), numbers(|delta| delta > 0, &end));
         let (down_begun, down_ended) = (numbers(|delta| delta < 0, &begin), numbers(|delta| delta < 0, &end));
         self.reads.iter().map(move |&(at, sum)| {
-            let least = up_ended.before(object.begin(at)).saturating_add(down_begun.before(object.end(at)));
-            let most = up_begun.before(object.end(at)).saturating_add(down_ended.before(object.begin(at)));
+            let least = up_ended.before(timeline.begin(at)).saturating_add(down_begun.before(timeline.end(at)));
+            let most = up_begun.before(timeline.end(at)).saturating_add(down_ended.before(timeline.begin(at)));
             ((at, sum), least, most)
         })
     }
@@ -219,40 +381,40 @@ impl<'a> Counter<'a> {
     /// What an eventually consistent counter keeps: no read shows what nobody tried to add, and the last one is right.
     fn at_last(&self) -> Option<String> {
         let is_within = |((_, sum), least, most): (Number, i64, i64)| least <= sum && sum <= most;
-        let last = self.bounds(false).max_by_key(|((at, _), ..)| self.object.end(*at))?;
+        let last = self.bounds(false).max_by_key(|((at, _), ..)| self.timeline.end(*at))?;
         (is_within(last) && self.bounds(true).all(is_within))
             .then(|| "a counter that may show adds late: its last read is right (Maelstrom's pn-counter)".to_owned())
     }
 
     /// `client 3 (line 12) read`
     fn read_by(&self, at: usize) -> String {
-        let verb = if &*self.object.operations[at].f == "read" { "read" } else { "was told" };
-        format!("{} {verb}", self.object.who(at))
+        let verb = if self.is_telling(at) { "was told" } else { "read" };
+        format!("{} {verb}", self.timeline.who(at))
     }
 
     /// Two reads between which more or fewer adds must have taken effect than they show; all adds add one.
     fn disorder(&self) -> Option<Evidence> {
-        let object = self.object;
+        let timeline = self.timeline;
         let mut reads = self.reads.clone();
-        reads.sort_by_key(|(at, sum)| (*sum, object.begin(*at)));
+        reads.sort_by_key(|(at, sum)| (*sum, timeline.begin(*at)));
         let most = reads.last().map_or(0, |read| read.1) as usize;
         // By number of adds: the read of at most so many that began last, and the read of at least so many that ended first.
         let mut began: Vec<Option<usize>> = vec![None; most + 1];
         let mut ended: Vec<Option<usize>> = vec![None; most + 2];
         for &(at, sum) in &reads {
             let sum = sum as usize;
-            began[sum] = began[sum].filter(|known| object.begin(*known) >= object.begin(at)).or(Some(at));
-            ended[sum] = ended[sum].filter(|known| object.end(*known) <= object.end(at)).or(Some(at));
+            began[sum] = began[sum].filter(|known| timeline.begin(*known) >= timeline.begin(at)).or(Some(at));
+            ended[sum] = ended[sum].filter(|known| timeline.end(*known) <= timeline.end(at)).or(Some(at));
         }
         for sum in 1..=most {
             let (known, own) = (began[sum - 1], began[sum]);
-            began[sum] = [known, own].into_iter().flatten().max_by_key(|at| object.begin(*at));
+            began[sum] = [known, own].into_iter().flatten().max_by_key(|at| timeline.begin(*at));
         }
         for sum in (0..=most).rev() {
-            ended[sum] = [ended[sum], ended[sum + 1]].into_iter().flatten().min_by_key(|at| object.end(*at));
+            ended[sum] = [ended[sum], ended[sum + 1]].into_iter().flatten().min_by_key(|at| timeline.end(*at));
         }
-        let from = |add: usize| add.checked_sub(1).and_then(|less| began[less]).map_or(0, |at| object.begin(at));
-        let by = |add: usize| ended[add].map_or(u64::MAX, |at| object.end(at));
+        let from = |add: usize| add.checked_sub(1).and_then(|less| began[less]).map_or(0, |at| timeline.begin(at));
+        let by = |add: usize| ended[add].map_or(u64::MAX, |at| timeline.end(at));
         if let Some(add) = (1..=most).find(|add| from(*add) > by(*add)) {
             return Some(self.turned_back(ended[add]?, began[add - 1]?));
         }
@@ -272,7 +434,7 @@ impl<'a> Counter<'a> {
     ) -> Result<(), (usize, usize)> {
         // The first and the last place that each add fits; `most + 1` stands for all places after the last read.
         let place = |&(at, _): &Number| {
-            let (begin, end) = (self.object.begin(at), self.object.end(at));
+            let (begin, end) = (self.timeline.begin(at), self.timeline.end(at));
             (partition(most + 1, |add| by(add) < begin), partition(most + 2, |add| from(add) <= end) - 1)
         };
         let mut adds: Vec<(usize, usize)> = self.adds.iter().map(place).collect();
@@ -317,11 +479,11 @@ impl<'a> Counter<'a> {
     }
 
     fn too_many_between(&self, first: Option<usize>, second: Option<usize>) -> Evidence {
-        let begin = first.map_or(0, |at| self.object.end(at));
-        let end = second.map_or(u64::MAX, |at| self.object.begin(at));
+        let begin = first.map_or(0, |at| self.timeline.end(at));
+        let end = second.map_or(u64::MAX, |at| self.timeline.begin(at));
         let between: Vec<usize> = self.adds.iter().map(|add| add.0).collect();
         let between: Vec<usize> =
-            between.into_iter().filter(|at| self.object.begin(*at) > begin && self.object.end(*at) < end).collect();
+            between.into_iter().filter(|at| self.timeline.begin(*at) > begin && self.timeline.end(*at) < end).collect();
         let told = |read: Option<usize>| {
             read.map_or("the counter began at 0".to_owned(), |at| format!("{} {}", self.read_by(at), self.sum(at)))
         };
@@ -331,14 +493,14 @@ impl<'a> Counter<'a> {
             told(second),
             between.len()
         );
-        let operations = first.into_iter().chain(between).chain(second).collect();
+        let operations: Vec<usize> = first.into_iter().chain(between).chain(second).collect();
         Evidence::new(sentence, &operations)
     }
 
     fn search(&self, budget: Budget) -> Finding {
-        let after = order::judge(&Sum, self.object, &self.calls(false), budget);
-        match (self.tells, &after) {
-            (true, Finding::Broken(_)) => match order::judge(&Sum, self.object, &self.calls(true), budget) {
+        let after = order::judge(&PnCounter, self.timeline, &self.calls(false), budget);
+        match (self.telling.is_empty(), &after) {
+            (false, Finding::Broken(_)) => match order::judge(&PnCounter, self.timeline, &self.calls(true), budget) {
                 Finding::Broken(_) => after,
                 before => before,
             },
@@ -347,16 +509,15 @@ impl<'a> Counter<'a> {
     }
 
     /// What the search orders. Adds that answer a sum tell the one before them, or the one after.
-    fn calls(&self, tells_before: bool) -> Vec<Call<Op, ()>> {
-        let acknowledged = |at: usize| (self.object.operations[at].ending == Ending::Ok).then_some(());
+    fn calls(&self, tells_before: bool) -> Vec<Call<PnCounterOp, Option<i64>>> {
         let is_add = |at: usize| self.adds.binary_search_by_key(&at, |add| add.0).is_ok();
         let add = |&(at, delta): &Number| {
             let told = self.reads.binary_search_by_key(&at, |read| read.0).ok().map(|place| self.reads[place].1);
-            let found = told.map(|sum| if tells_before { sum } else { sum.saturating_sub(delta) });
-            Call { at, op: Op::Add(delta, found), ret: acknowledged(at) }
+            let after = told.map(|sum| if tells_before { sum.saturating_add(delta) } else { sum });
+            Call { at, op: PnCounterOp::Add(delta), ret: self.timeline.is_ok(at).then_some(after) }
         };
-        let reads = self.reads.iter().filter(|(at, _)| !is_add(*at));
-        self.adds.iter().map(add).chain(reads.map(|&(at, sum)| Call { at, op: Op::Read(sum), ret: Some(()) })).collect()
+        let read = |&(at, sum): &Number| Call { at, op: PnCounterOp::Read, ret: Some(Some(sum)) };
+        self.adds.iter().map(add).chain(self.reads.iter().filter(|(at, _)| !is_add(*at)).map(read)).collect()
     }
 }
 
@@ -370,40 +531,9 @@ fn partition(end: usize, is_before: impl Fn(usize) -> bool) -> usize {
     low
 }
 
-/// What the search orders.
-#[derive(Debug, Clone, Copy)]
-enum Op {
-    /// How much, and the sum that it found, if it told.
-    Add(i64, Option<i64>),
-    Read(i64),
-}
-
-struct Sum;
-
-impl Sequential for Sum {
-    type State = i64;
-    type Op = Op;
-    type Ret = ();
-
-    fn initial(&self) -> i64 {
-        0
-    }
-
-    fn step(&self, state: &i64, op: &Op, _: Option<&()>) -> Option<i64> {
-        match *op {
-            Op::Add(delta, found) => found.is_none_or(|found| found == *state).then(|| state.checked_add(delta))?,
-            Op::Read(sum) => (*state == sum).then_some(sum),
-        }
-    }
-
-    fn is_read(&self, op: &Op) -> bool {
-        matches!(op, Op::Read(_))
-    }
-}
-
 /// The same by search alone.
 #[cfg(test)]
 pub(super) fn searched(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    let counter = Counter::read(object)?;
+    let counter = Observed::read(object)?;
     Ok(counter.search(budget))
 }

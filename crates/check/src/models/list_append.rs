@@ -1,17 +1,18 @@
 //! Transactions that append to lists and read them, as Elle's `list-append`: judged by [`crate::transactions`].
 
-use super::{Evidence, Finding, Model, Object};
+use super::events::{NamedModel, Object};
 use crate::Violation;
 use crate::history::columns::{Ending, Labels};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::history::transaction::{Consistency, Micro};
 use crate::linearizability::Budget;
+use crate::linearizability::model::{Evidence, Finding};
 use crate::transactions::{Fate, Transaction, check};
 use schism_trace::kv::{Key, Value};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) const MODEL: Model = Model {
+pub(super) const MODEL: NamedModel = NamedModel {
     name: "list-append",
     object: "transactions on lists",
     promise: "strict-serializable",

@@ -8,13 +8,107 @@
 //! An append answers `[record index]`, or only what was appended, which may be the client's choice. One of unknown outcome
 //! happened if its record was seen. If not, it may fill an index that nobody has seen.
 
-use super::{Evidence, Finding, Model, Object, Values};
+use super::events::{NamedModel, Object};
+use super::timeline::{Timeline, Values};
 use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
+use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub(super) const MODEL: Model = Model {
+/// A log to which records are appended, each once. A service whose clients may repeat an append must know it by its tag, or a
+/// record is in the log twice.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Log;
+
+/// What a [`Log`] is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LogOp {
+    /// Append a record. The check is fastest if each is appended once.
+    Append(u64),
+    /// Tell all records from this index on, counted from 0.
+    Read {
+        /// The first record to tell.
+        from: u64,
+    },
+}
+
+/// What a [`Log`] answers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LogAnswer {
+    /// The record is in the log, and so many records are before it. `None` if the service does not say that, or has indices with
+    /// gaps.
+    Appended(Option<u64>),
+    /// All records from the index on that was asked for.
+    Records(Vec<u64>),
+}
+
+impl Model for Log {
+    type State = Vec<u64>;
+    type Op = LogOp;
+    type Ret = LogAnswer;
+
+    fn initial(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn step(&self, log: &Vec<u64>, op: &LogOp, ret: Option<&LogAnswer>) -> Option<Vec<u64>> {
+        let mut after = log.clone();
+        let fits = match (op, ret) {
+            (LogOp::Append(record), None | Some(LogAnswer::Appended(_))) => {
+                after.push(*record);
+                !matches!(ret, Some(LogAnswer::Appended(Some(index))) if *index != log.len() as u64)
+            }
+            (LogOp::Read { .. }, None) => true,
+            (LogOp::Read { from }, Some(LogAnswer::Records(seen))) => {
+                log.get(*from as usize..).unwrap_or(&[]) == &seen[..]
+            }
+            _ => false,
+        };
+        fits.then_some(after)
+    }
+
+    fn is_too_late(&self, log: &Vec<u64>, op: &LogOp, ret: &LogAnswer) -> bool {
+        match (op, ret) {
+            (LogOp::Append(_), LogAnswer::Appended(index)) => index.is_some_and(|index| index < log.len() as u64),
+            (LogOp::Read { from }, LogAnswer::Records(seen)) => {
+                log.get(*from as usize..).is_some_and(|held| !seen.starts_with(held))
+            }
+            _ => true,
+        }
+    }
+
+    fn is_read(&self, op: &LogOp) -> bool {
+        matches!(op, LogOp::Read { .. })
+    }
+
+    fn fast_check(&self, history: &[Invocation<&LogOp, &LogAnswer>], _: Budget) -> Option<Finding> {
+        let timeline = Timeline::new(history);
+        let mut log = Observed::new(&timeline);
+        // Larger indices could overflow; the search copes with them.
+        let small = |index: u64| isize::try_from(index).ok().map(|index| index as usize);
+        for (at, call) in history.iter().enumerate() {
+            match (call.op, call.ret) {
+                (LogOp::Append(record), None | Some(LogAnswer::Appended(None))) => {
+                    log.appends.push(Append { at, record: log.values.typed(*record), index: None });
+                }
+                (LogOp::Append(record), Some(LogAnswer::Appended(Some(index)))) => {
+                    log.appends.push(Append { at, record: log.values.typed(*record), index: Some(small(*index)?) });
+                }
+                (LogOp::Read { from }, Some(LogAnswer::Records(seen))) => {
+                    let records = seen.iter().map(|record| log.values.typed(*record)).collect();
+                    log.reads.push(Read { at, from: small(*from)?, records });
+                }
+                (LogOp::Read { .. }, None) => {}
+                _ => return None,
+            }
+        }
+        Some(log.decide())
+    }
+}
+
+pub(super) const MODEL: NamedModel = NamedModel {
     name: "log",
     object: "a log",
     promise: "linearizable",
@@ -52,8 +146,8 @@ struct Read {
 /// What is known of an index: the record, and the operation that showed it.
 type Place = Option<(u32, usize)>;
 
-struct Log<'a> {
-    object: &'a Object<'a>,
+struct Observed<'a> {
+    timeline: &'a Timeline<'a>,
     values: Values,
     appends: Vec<Append>,
     refused: BTreeMap<u32, usize>,
@@ -61,34 +155,38 @@ struct Log<'a> {
 }
 
 fn judge(object: &Object, _: Budget) -> Result<Finding, FormatError> {
-    let mut log = Log::read(object)?;
-    if log.reads.is_empty() && log.appends.iter().all(|append| append.index.is_none()) {
-        return Ok(Finding::Undecided("no answer shows what the log holds".to_owned()));
-    }
-    let by_record: BTreeMap<u32, usize> = log.appends.iter().map(|append| (append.record, append.at)).collect();
-    if by_record.len() < log.appends.len() {
-        return Ok(Finding::Undecided("a record is appended twice, so that reads do not tell whose it is".to_owned()));
-    }
-    let evidence = match log.stranger(&by_record) {
-        Some(evidence) => Some(evidence),
-        None => match log.places() {
-            Err(evidence) => Some(evidence),
-            Ok(places) => match log.disorder().or_else(|| log.unmade(&places)) {
-                Some(evidence) => Some(evidence),
-                None if log.is_open(&places) => {
-                    return Ok(Finding::Undecided("answers leave open which record is at which index".to_owned()));
-                }
-                None => None,
-            },
-        },
-    };
-    Ok(evidence.map_or(Finding::Holds, |evidence| Finding::Broken(vec![evidence])))
+    Ok(Observed::read(object)?.decide())
 }
 
-impl<'a> Log<'a> {
-    fn read(object: &'a Object<'a>) -> Result<Log<'a>, FormatError> {
+impl<'a> Observed<'a> {
+    fn new(timeline: &'a Timeline<'a>) -> Observed<'a> {
         let (appends, refused, reads) = (Vec::new(), BTreeMap::new(), Vec::new());
-        let mut log = Log { object, values: Values::default(), appends, refused, reads };
+        Observed { timeline, values: Values::default(), appends, refused, reads }
+    }
+
+    fn decide(mut self) -> Finding {
+        if self.reads.is_empty() && self.appends.iter().all(|append| append.index.is_none()) {
+            return Finding::Undecided("no answer shows what the log holds".to_owned());
+        }
+        let by_record: BTreeMap<u32, usize> = self.appends.iter().map(|append| (append.record, append.at)).collect();
+        if by_record.len() < self.appends.len() {
+            return Finding::Undecided("a record is appended twice, so that reads do not tell whose it is".to_owned());
+        }
+        let places = match self.stranger(&by_record).map_or_else(|| self.places(), Err) {
+            Ok(places) => places,
+            Err(evidence) => return Finding::Broken(vec![evidence]),
+        };
+        match self.disorder().or_else(|| self.unmade(&places)) {
+            Some(evidence) => Finding::Broken(vec![evidence]),
+            None if self.is_open(&places) => {
+                Finding::Undecided("answers leave open which record is at which index".to_owned())
+            }
+            None => Finding::Holds,
+        }
+    }
+
+    fn read(object: &'a Object<'a>) -> Result<Observed<'a>, FormatError> {
+        let mut log = Observed::new(object);
         let index = |at: usize, value: &Edn| match value {
             Edn::Nil => Ok(None),
             Edn::Integer(index @ 0..) => Ok(Some(*index as usize)),
@@ -139,10 +237,10 @@ impl<'a> Log<'a> {
     fn stranger(&self, appended: &BTreeMap<u32, usize>) -> Option<Evidence> {
         self.reads.iter().find_map(|read| {
             let record = read.records.iter().find(|record| !appended.contains_key(record))?;
-            let (who, name) = (self.object.who(read.at), self.name(*record));
+            let (who, name) = (self.timeline.who(read.at), self.name(*record));
             Some(match self.refused.get(record) {
                 Some(at) => {
-                    let refused = self.object.who(*at);
+                    let refused = self.timeline.who(*at);
                     evidence(
                         format!("{who} read {name}, but {refused}, who was to append it, was told that this failed"),
                         &[*at, read.at],
@@ -166,7 +264,7 @@ impl<'a> Log<'a> {
         let most = most.max(self.appends.len());
         for (index, record, at) in shown.chain(read) {
             let name = self.name(record);
-            let who = |at: usize| self.object.who(at);
+            let who = |at: usize| self.timeline.who(at);
             if index >= most {
                 let sentence = format!("{} appended {name} at index {index}, but there are no {index} others", who(at));
                 return Err(evidence(sentence, &[at]));
@@ -195,17 +293,18 @@ impl<'a> Log<'a> {
 
     /// Two operations that show different records at one index.
     fn replaced(&self, one: (u32, usize), other: (u32, usize), index: usize) -> Evidence {
-        let object = self.object;
+        let timeline = self.timeline;
         let [(old, first), (new, second)] =
-            if object.begin(one.1) <= object.begin(other.1) { [one, other] } else { [other, one] };
+            if timeline.begin(one.1) <= timeline.begin(other.1) { [one, other] } else { [other, one] };
         let did = |at: usize| if self.find_read(at).is_some() { "read" } else { "appended" };
         let (old, new) = (self.name(old), self.name(new));
-        let lost = if object.end(first) < object.begin(second) { format!("{old} is lost: ") } else { String::new() };
+        let lost =
+            if timeline.end(first) < timeline.begin(second) { format!("{old} is lost: ") } else { String::new() };
         let sentence = format!(
             "{lost}{} {} {old} at index {index}, and {} {} {new} there",
-            object.who(first),
+            timeline.who(first),
             did(first),
-            object.who(second),
+            timeline.who(second),
             did(second)
         );
         evidence(sentence, &[first, second])
@@ -215,7 +314,7 @@ impl<'a> Log<'a> {
     fn order(&self) -> Vec<(usize, usize)> {
         let append = |append: &Append| match append.index {
             Some(index) => Some((2 * index + 1, append.at)),
-            None if self.object.end(append.at) < u64::MAX => Some((usize::MAX, append.at)),
+            None if self.timeline.end(append.at) < u64::MAX => Some((usize::MAX, append.at)),
             None => None,
         };
         let reads = self.reads.iter().map(|read| (2 * (read.from + read.records.len()), read.at));
@@ -235,25 +334,25 @@ impl<'a> Log<'a> {
 
     /// Two operations that the answers put in one order, and time in the other.
     fn disorder(&self) -> Option<Evidence> {
-        let object = self.object;
+        let timeline = self.timeline;
         // Of all operations in earlier places, the one that began last.
         let mut last: Option<usize> = None;
         for places in self.order().chunk_by(|one, other| one.0 == other.0) {
             for &(_, at) in places {
-                let reversed = last.filter(|before| object.end(at) < object.begin(*before));
+                let reversed = last.filter(|before| timeline.end(at) < timeline.begin(*before));
                 if let Some(before) = reversed.filter(|_| !self.is_past_the_end(at)) {
                     return Some(self.reversed(before, at));
                 }
             }
-            let newest = places.iter().map(|(_, at)| *at).max_by_key(|at| object.begin(*at));
-            last = last.into_iter().chain(newest).max_by_key(|at| object.begin(*at));
+            let newest = places.iter().map(|(_, at)| *at).max_by_key(|at| timeline.begin(*at));
+            last = last.into_iter().chain(newest).max_by_key(|at| timeline.begin(*at));
         }
         None
     }
 
     /// The answers put `before` first, but it began only after `after` had ended.
     fn reversed(&self, before: usize, after: usize) -> Evidence {
-        let who = |at: usize| self.object.who(at);
+        let who = |at: usize| self.timeline.who(at);
         let append = |at: usize| self.appends.iter().find(|append| append.at == at).expect("what is no read appends");
         let index = |append: &Append| append.index.map_or(String::new(), |index| format!(" at index {index}"));
         let sentence = match (self.find_read(before), self.find_read(after)) {
@@ -261,7 +360,7 @@ impl<'a> Log<'a> {
                 let lost = append(after);
                 let name = self.name(lost.record);
                 let is_back = self.reads.iter().any(|read| {
-                    self.object.begin(read.at) > self.object.end(before) && read.records.contains(&lost.record)
+                    self.timeline.begin(read.at) > self.timeline.end(before) && read.records.contains(&lost.record)
                 });
                 let fate = if is_back { "was missing" } else { "is lost" };
                 format!(
@@ -299,32 +398,36 @@ impl<'a> Log<'a> {
 
     /// Whether an acknowledged append may lie in a hole, or after the end.
     fn is_open(&self, places: &[Place]) -> bool {
-        let is_somewhere = |append: &Append| append.index.is_none() && self.object.end(append.at) < u64::MAX;
+        let is_somewhere = |append: &Append| append.index.is_none() && self.timeline.end(append.at) < u64::MAX;
         self.holes(places).next().is_some() && self.appends.iter().any(is_somewhere)
     }
 
     /// A hole for which no append is left that began in time.
     fn unmade(&self, places: &[Place]) -> Option<Evidence> {
-        let object = self.object;
-        let mut left: Vec<u64> =
-            self.appends.iter().filter(|append| append.index.is_none()).map(|append| object.begin(append.at)).collect();
+        let timeline = self.timeline;
+        let mut left: Vec<u64> = self
+            .appends
+            .iter()
+            .filter(|append| append.index.is_none())
+            .map(|append| timeline.begin(append.at))
+            .collect();
         left.sort_unstable();
         let order = self.order();
         // By place in the order, the operation from there on that ended first.
         let mut ends: Vec<(usize, usize)> = Vec::with_capacity(order.len());
         for &(place, at) in order.iter().rev().filter(|(_, at)| !self.is_past_the_end(*at)) {
             let first =
-                ends.last().map_or(at, |(_, known)| if object.end(*known) <= object.end(at) { *known } else { at });
+                ends.last().map_or(at, |(_, known)| if timeline.end(*known) <= timeline.end(at) { *known } else { at });
             ends.push((place, first));
         }
         ends.reverse();
         self.holes(places).enumerate().find_map(|(count, index)| {
             let (_, first) = ends[ends.partition_point(|(place, _)| *place <= 2 * index + 1)..].first()?;
-            let is_made = left.get(count).is_some_and(|begin| *begin <= object.end(*first));
+            let is_made = left.get(count).is_some_and(|begin| *begin <= timeline.end(*first));
             let sentence = || {
                 format!(
                     "{} shows more than {index} records, but nobody can have appended the one at index {index}",
-                    object.who(*first)
+                    timeline.who(*first)
                 )
             };
             (!is_made).then(|| evidence(sentence(), &[*first]))

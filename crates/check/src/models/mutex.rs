@@ -4,15 +4,15 @@
 //! its holder a number that is greater than all before (Hazelcast's `FencedLock`; Kleppmann, "How to do distributed locking",
 //! 2016), and the search has to find an order in which the fences rise.
 
+use super::events::{NamedModel, Object};
 use super::order::{self, Call as Tried};
-use super::{Evidence, Finding, Model, Object};
 use crate::history::Columns;
 use crate::history::columns::{Call, Ending, NEVER_NS, Row};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::model::Model as Sequential;
+use crate::linearizability::model::{Evidence, Finding, Model};
 use crate::linearizability::{Budget, Options, Verdict, check_columns};
 
-pub(super) const MODEL: Model = Model {
+pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
     object: "a lock that anybody may release",
     promise: "linearizable",
@@ -151,7 +151,7 @@ fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
 /// The lock with its fences, for the search.
 struct Fenced;
 
-impl Sequential for Fenced {
+impl Model for Fenced {
     /// Whether it is held, and the greatest fence so far.
     type State = (bool, i64);
     /// Whether it is an acquire, and the fence that this answered.
@@ -200,7 +200,7 @@ fn shared(object: &Object) -> Option<Evidence> {
                 });
                 let sentence =
                     format!("{} acquired the lock while {} held it, who {fate}", object.who(second), object.who(first));
-                let operations = [first, second].into_iter().chain(release).collect();
+                let operations: Vec<usize> = [first, second].into_iter().chain(release).collect();
                 return Some(Evidence::new(sentence, &operations));
             }
         }

@@ -1,8 +1,13 @@
 //! The fast algorithms against the search, on thousands of small histories: sound ones, and ones with a wrong answer.
 
 mod cases;
+mod typed;
 
+use super::events::Object;
 use super::*;
+use crate::history::columns::{Ending, NEVER_NS};
+use crate::history::formats::{Edn, FormatError, RawOperation};
+use crate::{Budget, Finding};
 use rand::RngExt;
 use schism_trace::rng::{self, Stream, seeds::Seeds};
 use std::collections::VecDeque;
@@ -65,7 +70,7 @@ fn agree(real: fn(u64) -> Box<dyn Real>, fast: Judge, slow: Judge) {
     for seed in seeds.iter() {
         let history = drawn(&mut *real(seed), seed);
         let operations = history.operations.iter().collect();
-        let object = Object { operations, history: &history };
+        let object = Object::new(operations, &history);
         let judged = |judge: Judge| match judge(&object, Budget::default()).unwrap() {
             Finding::Holds => Some(true),
             Finding::Broken(_) => Some(false),

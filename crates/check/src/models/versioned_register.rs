@@ -5,15 +5,16 @@
 //! version, an order exists unless two answers differ about one, or time has two operations the other way round. Versions that
 //! only an update of unknown outcome can have made are left to the search, which tries such an update nowhere else.
 
+use super::events::{NamedModel, Object};
 use super::order::{self, Call};
-use super::{Evidence, Finding, Model, Object, Values};
+use super::timeline::Values;
 use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
-use crate::linearizability::model::Model as Sequential;
+use crate::linearizability::model::{Evidence, Finding, Model};
 use std::collections::BTreeMap;
 
-pub(super) const MODEL: Model = Model {
+pub(super) const MODEL: NamedModel = NamedModel {
     name: "versioned-register",
     object: "a register with versions",
     promise: "linearizable",
@@ -224,7 +225,7 @@ struct Versioned {
     made: BTreeMap<u64, Seen>,
 }
 
-impl Sequential for Versioned {
+impl Model for Versioned {
     /// Version and value.
     type State = (u64, Option<u32>);
     /// What was asked and answered, and whether it was a read.

@@ -15,8 +15,7 @@ mod unique_ids;
 use crate::cluster::NodesCluster;
 use crate::cluster::program::Service;
 use crate::cluster::workload::{Exchange, Workload};
-use schism::check::linearizability::Budget;
-use schism::check::{Certificate, CheckName, Violation, seconds};
+use schism::check::{Budget, Certificate, CheckName, Evidence, Invocation, Violation, seconds};
 use schism::history::transaction::Consistency;
 use schism::history::{History, Operation, Status};
 use schism::run::{Judge, Judged};
@@ -131,10 +130,27 @@ fn violation(sentence: String, turns: &[&Turn]) -> Violation {
     Violation { check: CheckName::Service, certificate }
 }
 
-/// The last request of this type that each node answered, after everything else had been asked.
-fn last<'a, 't>(turns: &'t [Turn<'a>], kind: &str) -> BTreeMap<HostId, &'t Turn<'a>> {
-    let others = turns.iter().filter(|turn| turn.kind() != kind);
-    let begun_ns = others.map(|turn| turn.operation.start_ns).max().unwrap_or(0);
-    let late = turns.iter().filter(|turn| turn.kind() == kind && turn.operation.start_ns > begun_ns);
-    late.filter(|turn| turn.is_acknowledged()).filter_map(|turn| Some((turn.node()?, turn))).collect()
+/// The eventual-consistency check of a model, given a history and its final reads.
+type EventualCheck<Op, Ret> = fn(&[Invocation<Op, Ret>], &[(usize, String)]) -> Vec<Evidence>;
+
+/// Checks `turns` for eventual consistency. `typed` gives the request of a turn and its response, or `None` to leave it out.
+fn eventual<Op, Ret>(
+    turns: &[Turn],
+    typed: impl Fn(&Turn) -> Option<(Op, Option<Ret>)>,
+    check: EventualCheck<Op, Ret>,
+) -> Vec<Violation> {
+    // A node's final read is the last one that it answered, if that began after every update had.
+    let updates = turns.iter().filter(|turn| turn.kind() != "read");
+    let updated_ns = updates.map(|turn| turn.operation.start_ns).max().unwrap_or(0);
+    let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for turn in turns {
+        let Some((op, ret)) = typed(turn) else { continue };
+        if let Some(node) = turn.node().filter(|_| ret.is_some() && turn.operation.start_ns > updated_ns) {
+            final_reads.insert(node, (history.len(), node.to_string()));
+        }
+        operations.push(turn.operation);
+        history.push(Invocation::from_operation(turn.operation, op, ret));
+    }
+    let evidence = check(&history, &final_reads.into_values().collect::<Vec<_>>());
+    evidence.into_iter().map(|found| found.into_violation(CheckName::Service, &operations)).collect()
 }

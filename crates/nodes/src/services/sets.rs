@@ -1,11 +1,11 @@
 //! `broadcast` and `g-set`: a read has nothing that nobody had added, and in the end, at every node, all that was
 //! acknowledged.
 
-use super::{Known, Model, Turn, Violation, last, violation};
+use super::{Known, Model, Turn, Violation, eventual};
 use crate::cluster::workload::{Asking, Workload, field};
+use schism::check::models::{self, SetAnswer, SetOp};
 use schism::kv::Response;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A set that only grows, with the words of its workload.
 pub struct Set {
@@ -49,46 +49,11 @@ impl Workload for Set {
 
 impl Model for Set {
     fn wrong(&self, turns: &[Turn], _: &Known) -> Vec<Violation> {
-        [self.stranger(turns), self.forgotten(turns)].into_iter().flatten().collect()
-    }
-}
-
-impl Set {
-    /// The element that a request adds.
-    fn added(&self, turn: &Turn) -> Option<u64> {
-        turn.request(self.element).as_u64()
-    }
-
-    /// A read with an element that nobody had added, or with one twice.
-    fn stranger(&self, turns: &[Turn]) -> Option<Violation> {
-        let added: BTreeMap<u64, u64> =
-            turns.iter().filter_map(|turn| Some((self.added(turn)?, turn.operation.start_ns))).collect();
-        turns.iter().find_map(|turn| {
-            let mut once = BTreeSet::new();
-            turn.answer::<Vec<u64>>(self.elements)?.into_iter().find_map(|value| {
-                let wrong = |what| Some(violation(format!("{} read {value}{what}", turn.who()), &[turn]));
-                if !once.insert(value) {
-                    return wrong(" twice in one answer");
-                }
-                let is_known = added.get(&value).is_some_and(|start_ns| *start_ns <= turn.operation.end_ns);
-                if is_known { None } else { wrong(", which nobody had added") }
-            })
-        })
-    }
-
-    /// What was acknowledged, and is not in the last read at some node.
-    fn forgotten(&self, turns: &[Turn]) -> Option<Violation> {
-        last(turns, "read").into_iter().find_map(|(node, read)| {
-            let values: BTreeSet<u64> = read.answer::<Vec<u64>>(self.elements)?.into_iter().collect();
-            let is_lost = |turn: &&Turn| self.added(turn).is_some_and(|value| !values.contains(&value));
-            let lost = turns.iter().filter(|turn| turn.is_acknowledged()).find(is_lost)?;
-            let sentence = format!(
-                "{} was acknowledged to {}, and the last read at {node}, answered to {}, is without it",
-                lost.request(self.element),
-                lost.who(),
-                read.who()
-            );
-            Some(violation(sentence, &[lost, read]))
-        })
+        // As in Maelstrom, an element may be read even if its add failed.
+        let typed = |turn: &Turn| match turn.request(self.element).as_u64() {
+            Some(element) => Some((SetOp::Add(element), turn.is_acknowledged().then_some(SetAnswer::Added))),
+            None => Some((SetOp::Read, Some(SetAnswer::Elements(turn.answer(self.elements)?)))),
+        };
+        eventual(turns, typed, |history, final_reads| models::Set.check_eventual(history, final_reads))
     }
 }

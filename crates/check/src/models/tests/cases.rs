@@ -1,6 +1,7 @@
 //! Small histories by hand, in EDN and JSON, with what must be said of them.
 
-use super::super::{Finding, MODELS, guess};
+use super::super::{MODELS, guess};
+use crate::Finding;
 use crate::history::formats::{Content, RawHistory, read_content};
 use crate::linearizability::Budget;
 

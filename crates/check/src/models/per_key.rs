@@ -1,11 +1,9 @@
 //! One object for each key.
 
-use super::Recorded;
-use crate::check::linearizability::model::{Model, Times};
-use crate::harness::Object;
-use crate::kv::{self, Response};
+use crate::linearizability::Budget;
+use crate::linearizability::model::{Finding, Invocation, Model, Times};
 
-/// One object of a kind for every key that the script names: `PerKey(Log)` is a service with many logs. An operation is the key
+/// One object of a kind for every key: `PerKey(Log)` is a service with many logs. An operation is the key
 /// and what to do there.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PerKey<M>(pub M);
@@ -38,22 +36,8 @@ impl<M: Model> Model for PerKey<M> {
     fn is_read(&self, (_, op): &Self::Op) -> bool {
         self.0.is_read(op)
     }
-}
 
-impl<M: Object> Object for PerKey<M> {
-    fn operation(&self, op: &kv::Op) -> Self::Op {
-        (u64::from(op.key().0), self.0.operation(op))
-    }
-
-    fn operation_after(&self, op: &kv::Op, last: Option<&M::Ret>) -> Self::Op {
-        (u64::from(op.key().0), self.0.operation_after(op, last))
-    }
-
-    fn outcome(&self, ret: &M::Ret) -> Response {
-        self.0.outcome(ret)
-    }
-
-    fn recorded(&self, (_, op): &Self::Op, ret: Option<&M::Ret>) -> Option<Recorded> {
-        self.0.recorded(op, ret)
+    fn fast_check(&self, history: &[Invocation<&Self::Op, &M::Ret>], budget: Budget) -> Option<Finding> {
+        self.0.fast_check(&history.iter().map(|call| call.with(&call.op.1, call.ret)).collect::<Vec<_>>(), budget)
     }
 }

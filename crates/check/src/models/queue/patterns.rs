@@ -1,4 +1,4 @@
-//! A first-in, first-out queue: what is enqueued comes out once, in order, and nothing else does.
+//! The fast checker of queues: what is enqueued comes out once, in order, and nothing else does.
 //!
 //! Where each value is enqueued once, an order exists unless one of these shows that there is none, and that takes
 //! O(n log n) to find out:
@@ -15,128 +15,32 @@
 //! A `drain` dequeues until it finds the queue empty. A dequeue of unknown outcome may have taken any one value: it is given
 //! to those that must be out soonest. Repeated values are left to the search. Jepsen's `total-queue` asks for no order.
 
-use super::order::{self, Call};
-use super::{Evidence, Finding, Model, Object, Values, only_acknowledged};
-use crate::history::columns::Ending;
-use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
-use crate::linearizability::model::Model as Sequential;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-pub(super) const MODEL: Model = Model {
-    name: "queue",
-    object: "a first-in, first-out queue",
-    promise: "linearizable",
-    operations: &["enqueue", "dequeue", "drain"],
-    is_sure: |operations: &[RawOperation]| only_acknowledged(operations, "enqueue"),
-    judge,
-};
+use crate::linearizability::model::{Evidence, Finding, Model};
+use crate::models::order::{self, Call};
+use crate::models::timeline::{Timeline, Values};
+use std::collections::{BTreeMap, VecDeque};
 
 /// Of the values that were in the queue one after another, while somebody found it empty, so many are told.
 const TOLD: usize = 3;
 
 /// What operations have said, by number of value.
 #[derive(Default)]
-struct Said {
-    values: Values,
+pub(super) struct Said {
+    pub values: Values,
     /// Operation and value. Those that failed are in `refused`.
-    enqueues: Vec<(usize, u32)>,
-    refused: BTreeMap<u32, usize>,
+    pub enqueues: Vec<(usize, u32)>,
+    pub refused: BTreeMap<u32, usize>,
     /// Operation, its how manieth dequeue it was, and the value.
-    dequeues: Vec<(usize, u32, u32)>,
+    pub dequeues: Vec<(usize, u32, u32)>,
     /// Operations that found the queue empty, after so many dequeues of their own.
-    empty: Vec<(usize, u32)>,
+    pub empty: Vec<(usize, u32)>,
+    /// Drains that were acknowledged.
+    pub drained: Vec<usize>,
     /// Dequeues of unknown outcome.
-    takers: Vec<usize>,
+    pub takers: Vec<usize>,
     /// Drains of unknown outcome, each of which may have taken everything.
-    drains: Vec<usize>,
-}
-
-impl Said {
-    fn read(object: &Object) -> Result<Said, FormatError> {
-        let mut said = Said::default();
-        for (at, operation) in object.operations.iter().enumerate() {
-            match (&*operation.f, operation.ending, &operation.told) {
-                ("enqueue", ending, _) => {
-                    let value = said.values.number(operation.given());
-                    match ending {
-                        Ending::Fail => drop(said.refused.insert(value, at)),
-                        Ending::Ok | Ending::Info => said.enqueues.push((at, value)),
-                    }
-                }
-                (_, Ending::Fail, _) => {}
-                ("dequeue", Ending::Info, _) => said.takers.push(at),
-                ("dequeue", Ending::Ok, Edn::Nil) => said.empty.push((at, 0)),
-                ("dequeue", Ending::Ok, value) => {
-                    let value = said.values.number(value);
-                    said.dequeues.push((at, 0, value));
-                }
-                (_, Ending::Info, _) => said.drains.push(at),
-                (_, Ending::Ok, Edn::Vector(drained)) => {
-                    for (turn, value) in (0..).zip(drained) {
-                        let value = said.values.number(value);
-                        said.dequeues.push((at, turn, value));
-                    }
-                    said.empty.push((at, drained.len() as u32));
-                }
-                (_, Ending::Ok, Edn::Nil) => said.empty.push((at, 0)),
-                (_, Ending::Ok, other) => {
-                    return object.refuse(at, format!("a drain answers a list of values, not {}", other.spelt()));
-                }
-            }
-        }
-        Ok(said)
-    }
-}
-
-fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    let said = Said::read(object)?;
-    if said.dequeues.is_empty() && said.empty.is_empty() {
-        return Ok(Finding::Undecided("no dequeue was answered, so nothing shows what the queue did".to_owned()));
-    }
-    if let Some(at) = several_at_once(object) {
-        let told = object.operations[at].told.spelt();
-        let cure = match told.as_str() {
-            "[]" => "if the queue was empty, answer nil",
-            _ => "if this dequeue took several, write a dequeue for each",
-        };
-        let reason = format!("nobody enqueued {told} as one value: {cure}");
-        return object.refuse(at, reason);
-    }
-    let queue = Queue { object, said: &said };
-    let finding = match queue.items() {
-        Err(Unfit::Wrong(evidence)) => Finding::Broken(vec![evidence]),
-        Err(Unfit::Repeated) => queue.search(budget),
-        Ok(items) => match queue.decide(items) {
-            Some(Ok(())) => Finding::Holds,
-            Some(Err(evidence)) => Finding::Broken(vec![evidence]),
-            None => queue.search(budget),
-        },
-    };
-    Ok(match finding {
-        Finding::Broken(mut evidence) => {
-            evidence.iter_mut().for_each(|shown| shown.explained_by = queue.without_order());
-            Finding::Broken(evidence)
-        }
-        other => other,
-    })
-}
-
-/// A dequeue that answers a list of what was enqueued one by one.
-fn several_at_once(object: &Object) -> Option<usize> {
-    let lists = (0..object.operations.len()).filter_map(|at| match &object.operations[at] {
-        RawOperation { f, ending: Ending::Ok, told: told @ Edn::Vector(values), .. } if &**f == "dequeue" => {
-            Some((at, told, values))
-        }
-        _ => None,
-    });
-    let mut lists = lists.peekable();
-    lists.peek()?;
-    let enqueues = object.operations.iter().filter(|operation| &*operation.f == "enqueue");
-    let enqueued: BTreeSet<&Edn> = enqueues.map(|enqueue| enqueue.given()).collect();
-    lists
-        .find(|(_, told, values)| !enqueued.contains(told) && values.iter().all(|value| enqueued.contains(value)))
-        .map(|(at, ..)| at)
+    pub drains: Vec<usize>,
 }
 
 /// Why values do not become items.
@@ -161,14 +65,29 @@ struct Item {
     out_by: u64,
 }
 
-struct Queue<'a> {
-    object: &'a Object<'a>,
-    said: &'a Said,
+pub(super) struct Observed<'a> {
+    pub timeline: &'a Timeline<'a>,
+    pub said: &'a Said,
 }
 
-impl Queue<'_> {
+impl Observed<'_> {
+    pub fn check(&self, budget: Budget) -> Finding {
+        if self.said.dequeues.is_empty() && self.said.empty.is_empty() {
+            return Finding::Undecided("no dequeue was answered, so nothing shows what the queue did".to_owned());
+        }
+        let mut finding = match self.items().map(|items| self.decide(items)) {
+            Ok(Some(Ok(()))) => Finding::Holds,
+            Ok(Some(Err(evidence))) | Err(Unfit::Wrong(evidence)) => Finding::Broken(vec![evidence]),
+            Ok(None) | Err(Unfit::Repeated) => self.search(budget),
+        };
+        if let Finding::Broken(evidence) = &mut finding {
+            evidence.iter_mut().for_each(|shown| shown.explained_by = self.without_order());
+        }
+        finding
+    }
+
     fn items(&self) -> Result<Vec<Item>, Unfit> {
-        let (object, said) = (self.object, self.said);
+        let (timeline, said) = (self.timeline, self.said);
         let mut enqueues: Vec<Vec<usize>> = vec![Vec::new(); said.values.names.len()];
         said.enqueues.iter().for_each(|(at, value)| enqueues[*value as usize].push(*at));
         let mut dequeues: Vec<Vec<(usize, u32)>> = vec![Vec::new(); said.values.names.len()];
@@ -186,15 +105,16 @@ impl Queue<'_> {
             let Some(&enqueue) = enqueues.first() else { continue };
             let dequeue = dequeues.first().copied();
             // What nobody saw and nobody acknowledged need not have happened.
-            if dequeue.is_none() && object.end(enqueue) == u64::MAX {
+            if dequeue.is_none() && timeline.end(enqueue) == u64::MAX {
                 continue;
             }
-            let (out_from, out_by) = dequeue.map_or((u64::MAX, u64::MAX), |(at, _)| (object.begin(at), object.end(at)));
-            let in_from = object.begin(enqueue);
+            let (out_from, out_by) =
+                dequeue.map_or((u64::MAX, u64::MAX), |(at, _)| (timeline.begin(at), timeline.end(at)));
+            let in_from = timeline.begin(enqueue);
             if out_by < in_from {
                 return Err(Unfit::Wrong(self.too_early(value, enqueue, dequeue.expect("it has an end").0)));
             }
-            let in_by = object.end(enqueue).min(out_by);
+            let in_by = timeline.end(enqueue).min(out_by);
             items.push(Item { value, enqueue, dequeue, in_from, in_by, out_from: out_from.max(in_from), out_by });
         }
         Ok(items)
@@ -202,10 +122,10 @@ impl Queue<'_> {
 
     /// Whether there is an order; `None` if that is not decided here.
     fn decide(&self, mut items: Vec<Item>) -> Option<Result<(), Evidence>> {
-        let (object, said) = (self.object, self.said);
+        let (timeline, said) = (self.timeline, self.said);
         let Some(evidence) = self.contradiction(&items) else { return Some(Ok(())) };
-        let takers: Vec<u64> = said.takers.iter().map(|at| object.begin(*at)).collect();
-        let drained_from = said.drains.iter().map(|at| object.begin(*at)).min();
+        let takers: Vec<u64> = said.takers.iter().map(|at| timeline.begin(*at)).collect();
+        let drained_from = said.drains.iter().map(|at| timeline.begin(*at)).min();
         let Some(earliest) = takers.iter().copied().chain(drained_from).min() else { return Some(Err(evidence)) };
         // More than this no dequeue of unknown outcome can help.
         let helped: Vec<Item> = items.iter().map(|item| item.taken_from(earliest)).collect();
@@ -235,7 +155,7 @@ impl Queue<'_> {
     /// By when each item must be out, as far as single pairs show it.
     fn deadlines(&self, items: &[Item]) -> Vec<u64> {
         // What came out, or was not there, when: by the instant after which it tells of everything that was in before.
-        let emptied = self.said.empty.iter().map(|(at, _)| (self.object.begin(*at), self.object.end(*at)));
+        let emptied = self.said.empty.iter().map(|(at, _)| (self.timeline.begin(*at), self.timeline.end(*at)));
         let mut limits: Vec<(u64, u64)> = items.iter().map(|item| (item.in_from, item.out_by)).chain(emptied).collect();
         limits.sort_unstable();
         for at in (1..limits.len()).rev() {
@@ -298,7 +218,7 @@ impl Queue<'_> {
             }
         }
         self.said.empty.iter().find_map(|&(at, _)| {
-            let (begin, end) = (self.object.begin(at), self.object.end(at));
+            let (begin, end) = (self.timeline.begin(at), self.timeline.end(at));
             let stretch = stretches.partition_point(|stretch| stretch.1 < begin).checked_sub(1)?;
             let (first, _, until) = stretches[stretch];
             (end < until).then(|| self.not_empty(at, &present[first..]))
@@ -308,13 +228,13 @@ impl Queue<'_> {
     /// A queue that promises less, if it would do. What comes out was enqueued, and what was acknowledged comes out before the
     /// queue is found empty, as Jepsen's `total-queue` has it.
     fn without_order(&self) -> Option<String> {
-        let (said, object) = (self.said, self.object);
+        let (said, timeline) = (self.said, self.timeline);
         let (mut enqueued, mut dequeued) = (vec![0; said.values.names.len()], vec![0; said.values.names.len()]);
         said.enqueues.iter().for_each(|(_, value)| enqueued[*value as usize] += 1);
         said.dequeues.iter().for_each(|(_, _, value)| dequeued[*value as usize] += 1);
         let came_out = || enqueued.iter().zip(&dequeued).filter(|(_, out)| **out > 0);
-        let emptied = said.empty.iter().map(|(at, _)| object.begin(*at)).max().unwrap_or(0);
-        let is_missing = |(at, value): &&(usize, u32)| dequeued[*value as usize] == 0 && object.end(*at) < emptied;
+        let emptied = said.empty.iter().map(|(at, _)| timeline.begin(*at)).max().unwrap_or(0);
+        let is_missing = |(at, value): &&(usize, u32)| dequeued[*value as usize] == 0 && timeline.end(*at) < emptied;
         let is_lost = said.drains.is_empty() && said.enqueues.iter().filter(is_missing).count() > said.takers.len();
         if is_lost || came_out().any(|(within, _)| *within == 0) {
             return None;
@@ -326,24 +246,24 @@ impl Queue<'_> {
         Some(format!("a queue that {promise} (Jepsen's total-queue)"))
     }
 
-    fn search(&self, budget: Budget) -> Finding {
+    pub fn search(&self, budget: Budget) -> Finding {
         if !self.said.drains.is_empty() {
             return Finding::Undecided("a drain of unknown outcome may have taken anything".to_owned());
         }
         let calls = self.calls();
-        order::judge(&Fifo, self.object, &calls, budget)
+        order::judge(&Fifo, self.timeline, &calls, budget)
     }
 
     fn calls(&self) -> Vec<Call<Op, Option<u32>>> {
         let said = self.said;
-        let acknowledged = |at: usize| (self.object.operations[at].ending == Ending::Ok).then_some(None);
+        let acknowledged = |at: usize| self.timeline.is_ok(at).then_some(None);
         let enqueues =
             said.enqueues.iter().map(|&(at, value)| Call { at, op: Op::Enqueue(value), ret: acknowledged(at) });
         let dequeues = said.dequeues.iter().map(|&(at, turn, value)| (at, turn, Some(Some(value))));
         let empty = said.empty.iter().map(|&(at, turn)| (at, turn, Some(None)));
         let takers = said.takers.iter().map(|&at| (at, 0, None));
         let dequeues = dequeues.chain(empty).chain(takers);
-        let is_drain = |at: usize| &*self.object.operations[at].f == "drain";
+        let is_drain = |at: usize| self.said.drained.binary_search(&at).is_ok();
         let op = |at, turn| Op::Dequeue(is_drain(at).then_some((at, turn)));
         enqueues.chain(dequeues.map(|(at, turn, ret)| Call { at, op: op(at, turn), ret })).collect()
     }
@@ -358,14 +278,14 @@ impl Item {
 }
 
 /// The sentences.
-impl Queue<'_> {
+impl Observed<'_> {
     fn name(&self, value: u32) -> &str {
         self.said.values.name(value)
     }
 
     fn too_often(&self, value: u32, enqueues: &[usize], dequeues: &[(usize, u32)]) -> Evidence {
         let name = self.name(value);
-        let who = |at: usize| self.object.who(at);
+        let who = |at: usize| self.timeline.who(at);
         let (last, _) = dequeues[dequeues.len() - 1];
         let mut operations = enqueues.to_vec();
         operations.extend(dequeues.iter().map(|(at, _)| *at));
@@ -391,14 +311,17 @@ impl Queue<'_> {
     }
 
     fn too_early(&self, value: u32, enqueue: usize, dequeue: usize) -> Evidence {
-        let (name, object) = (self.name(value), self.object);
-        let sentence =
-            format!("{} had dequeued {name} before {} began to enqueue it", object.who(dequeue), object.who(enqueue));
+        let (name, timeline) = (self.name(value), self.timeline);
+        let sentence = format!(
+            "{} had dequeued {name} before {} began to enqueue it",
+            timeline.who(dequeue),
+            timeline.who(enqueue)
+        );
         Evidence::new(sentence, &[dequeue, enqueue])
     }
 
     fn overtaking(&self, first: &Item, later: &Item) -> Evidence {
-        let who = |at: usize| self.object.who(at);
+        let who = |at: usize| self.timeline.who(at);
         let (one, other) = (self.name(first.value), self.name(later.value));
         let (taker, _) = later.dequeue.expect("it came out");
         let mut operations = vec![first.enqueue, later.enqueue, taker];
@@ -424,8 +347,8 @@ impl Queue<'_> {
 
     /// `present` begins with the first item of the stretch.
     fn not_empty(&self, at: usize, present: &[&Item]) -> Evidence {
-        let (begin, end) = (self.object.begin(at), self.object.end(at));
-        let who = |at: usize| self.object.who(at);
+        let (begin, end) = (self.timeline.begin(at), self.timeline.end(at));
+        let who = |at: usize| self.timeline.who(at);
         // As few as possible: of those that were in at an instant, the one that stayed longest.
         let (mut instant, mut chain) = (begin, Vec::new());
         while instant <= end && chain.len() < TOLD {
@@ -434,7 +357,7 @@ impl Queue<'_> {
             chain.push(*longest);
             instant = longest.out_from;
         }
-        let found = if &*self.object.operations[at].f == "drain" {
+        let found = if self.said.drained.binary_search(&at).is_ok() {
             "drained the queue until it was empty"
         } else {
             "found the queue empty"
@@ -481,9 +404,10 @@ enum Op {
     Dequeue(Option<(usize, u32)>),
 }
 
+/// A queue with drains, which [`Queue`](super::Queue) does not have.
 struct Fifo;
 
-impl Sequential for Fifo {
+impl Model for Fifo {
     /// The queue, and how many of its dequeues each drain has made.
     type State = (VecDeque<u32>, BTreeMap<usize, u32>);
     type Op = Op;
@@ -516,10 +440,4 @@ impl Sequential for Fifo {
         }
         Some((queue, turns))
     }
-}
-
-/// The same by search alone.
-#[cfg(test)]
-pub(super) fn searched(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    Ok(Queue { object, said: &Said::read(object)? }.search(budget))
 }

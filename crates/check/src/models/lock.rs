@@ -1,13 +1,10 @@
-//! A lock with fencing tokens.
+//! A lock with fencing tokens and an optional lease. It is checked by search.
 
-use crate::check::linearizability::model::{Model, Times};
-use crate::harness::Object;
-use crate::kv;
+use crate::linearizability::model::{Model, Times};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// A lock. Whoever gets it is given a token that is greater than all before, and lets it go with that token. A client that holds
-/// the lock releases it next; all others try to acquire it.
+/// A lock. Whoever gets it is given a token that is greater than all before, and lets it go with that token.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Lock {
     /// After how long a lock that was not released is free again; `None`: never. It is held for at least that long after its
@@ -46,15 +43,9 @@ pub enum LockAnswer {
 /// What is known of a [`Lock`] at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LockState {
-    newest: Option<u64>,
-    holder: Holder,
-}
-
-impl LockState {
     /// The greatest token that is known to have been given.
-    pub fn newest(&self) -> Option<u64> {
-        self.newest
-    }
+    pub(super) newest: Option<u64>,
+    holder: Holder,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -112,18 +103,5 @@ impl Model for Lock {
 
     fn is_too_late(&self, state: &LockState, _: &LockOp, ret: &LockAnswer) -> bool {
         matches!(ret, LockAnswer::Granted { token } if Some(*token) <= state.newest)
-    }
-}
-
-impl Object for Lock {
-    fn operation(&self, op: &kv::Op) -> LockOp {
-        self.operation_after(op, None)
-    }
-
-    fn operation_after(&self, _: &kv::Op, last: Option<&LockAnswer>) -> LockOp {
-        match last {
-            Some(LockAnswer::Granted { token }) => LockOp::Release { token: *token },
-            _ => LockOp::Acquire,
-        }
     }
 }
