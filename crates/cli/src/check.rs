@@ -1,20 +1,23 @@
 //! `schism check`: is a history, of any system, linearizable?
 
+mod objects;
+mod registers;
+mod report;
+
 use super::Jobs;
 use super::exit::{Exit, Failure};
 use super::histories::{Reading, refused};
-use super::judged::{Judged, beginning, duration};
-use super::modelled::{self, Modelled};
 use super::terminal::Terminal;
 use super::unwritten::Unwritten;
 use clap::Args;
-use schism::check::linearizability::explain::{self, Extent};
-use schism::check::linearizability::verify::{self, Unconfirmed};
-use schism::check::linearizability::{Budget, Options, Verdict, check_columns};
-use schism::check::models::NamedModel;
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use registers::Registers;
+use report::{Report, Verdict};
+use schism::check::linearizability::explain::Extent;
+use schism::check::linearizability::{Budget, Options};
+use schism::check::models::{MODELS, NamedModel, guess};
 use schism::history::Columns;
-use schism::history::columns::Ending;
-use schism::history::formats::{Content, Initial, RawHistory};
+use schism::history::formats::{Content, FormatError, Initial, RawHistory};
 use schism::report::file::write_whole;
 use schism::report::json;
 use serde::Serialize;
@@ -29,7 +32,7 @@ pub struct Check {
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// What was tested [default: what the operations leave no doubt about].
-    #[arg(long, value_name = "MODEL", value_parser = modelled::names())]
+    #[arg(long, value_name = "MODEL", value_parser = model_names())]
     model: Option<String>,
     #[command(flatten)]
     reading: Reading,
@@ -63,7 +66,19 @@ pub struct Check {
     initial: Vec<Initial>,
 }
 
-#[derive(Serialize)]
+/// Well-known models that are not supported, each with the tool that checks it.
+const UNSUPPORTED: [(&str, &str); 2] =
+    [("rw-register", "Elle (github.com/jepsen-io/elle)"), ("kafka", "Maelstrom (github.com/jepsen-io/maelstrom)")];
+
+/// The names of all models.
+fn model_names() -> PossibleValuesParser {
+    let register = PossibleValue::new("register").help("registers, each with a key");
+    let others = MODELS.iter().map(|model| PossibleValue::new(model.name).help(model.object));
+    let unsupported = UNSUPPORTED.map(|(name, _)| PossibleValue::new(name).hide(true));
+    std::iter::once(register).chain(others).chain(unsupported).collect::<Vec<_>>().into()
+}
+
+#[derive(Default, Serialize)]
 struct Summary {
     files: usize,
     violations: usize,
@@ -73,40 +88,44 @@ struct Summary {
     operations: usize,
 }
 
-/// What all files so far have shown.
-struct Sofar {
-    summary: Summary,
-    /// Whether no proof was wrong.
-    proven: bool,
+/// The picture that `--svg` asks for.
+#[derive(Default)]
+struct Drawing {
+    /// The verdict on the history that it shows so far.
+    verdict: Option<Verdict>,
     unwritten: Unwritten,
-    /// What is drawn already, and whether it is a violation.
-    drawn: Option<bool>,
 }
 
 impl Check {
     /// Checks one file after another. One that cannot be read keeps no other from being judged.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        if let Some((name, tool)) = modelled::UNSUPPORTED.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
+        if let Some((name, tool)) = UNSUPPORTED.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
             return Err(Failure::Usage(format!("the model {name} is not supported: check such histories with {tool}")));
         }
         self.spares_its_input()?;
-        let summary = Summary { files: self.files.len(), violations: 0, unknown: 0, refused: 0, operations: 0 };
-        let mut sofar = Sofar { summary, proven: true, unwritten: Unwritten::default(), drawn: None };
+        let mut summary = Summary { files: self.files.len(), ..Summary::default() };
+        let (mut drawing, mut is_proof_wrong) = (Drawing::default(), false);
         for file in &self.files {
-            match self.judge(file, &mut sofar, terminal) {
+            let (report, svg) = match self.check(file, terminal) {
                 Err(refused @ Failure::Input(_)) if self.files.len() > 1 => {
                     refused.print();
-                    sofar.summary.refused += 1;
+                    summary.refused += 1;
+                    continue;
                 }
-                judged => judged?,
-            }
+                checked => checked?,
+            };
+            summary.operations += report.operations;
+            summary.violations += usize::from(report.verdict == Verdict::Violation);
+            summary.unknown += usize::from(report.verdict == Verdict::Unknown);
+            is_proof_wrong |= report.verified == Some(false);
+            terminal.line(&if terminal.json { report.json() } else { report.text(self.extent()) })?;
+            self.draw(svg, report.verdict, &mut drawing, terminal)?;
         }
-        let Sofar { summary, proven, unwritten, .. } = sofar;
         if terminal.json && summary.files > 1 {
             terminal.line(&json::line("checks", &summary))?;
         }
-        Ok(unwritten.exit(match summary {
-            _ if !proven => Exit::Harness,
+        Ok(drawing.unwritten.exit(match summary {
+            _ if is_proof_wrong => Exit::Harness,
             Summary { refused: 1.., .. } => Exit::Input,
             Summary { violations: 1.., .. } => Exit::Violation,
             Summary { unknown: 1.., .. } => Exit::Inconclusive,
@@ -114,76 +133,47 @@ impl Check {
         }))
     }
 
-    fn judge(&self, file: &str, sofar: &mut Sofar, terminal: &mut Terminal) -> Result<(), Failure> {
-        let summary = &mut sofar.summary;
-        let started = Instant::now();
-        let Some(mut columns) = self.register(file, summary, terminal)? else { return Ok(()) };
-        let operations = columns.len();
-        let answered = columns.rows().filter(|row| row.ending == Ending::Ok).count();
-        Initial::apply(&self.initial, &mut columns)
-            .map_err(|error| Failure::input(format!("{file}: --initial: {error}")))?;
-        let read_s = started.elapsed().as_secs_f64();
-        let started = Instant::now();
-        let report = check_columns(&columns, self.options());
-        let check_s = started.elapsed().as_secs_f64();
-        let verified = self.verify.then(|| verify::confirms(&columns, &report));
-        sofar.proven &= !matches!(verified, Some(Err(Unconfirmed::Wrong(_))));
-        summary.operations += operations;
-        match report.verdict {
-            Verdict::Linearizable if answered > 0 => {}
-            Verdict::Violation { .. } => summary.violations += 1,
-            Verdict::Linearizable | Verdict::Unknown => summary.unknown += 1,
-        }
-        let order = explain::order(&columns, &report).filter(|_| answered > 0);
-        let initial = if self.initial.is_empty() { beginning(&columns, &report, self.options()) } else { None };
-        let tells_order = self.order;
-        let judged = Judged {
-            file,
-            columns,
-            operations,
-            answered,
-            report,
-            order,
-            tells_order,
-            initial,
-            read_s,
-            check_s,
-            verified,
-        };
-        if terminal.json {
-            terminal.line(&judged.line())?;
-        } else {
-            judged.tell(self.extent(), terminal)?;
-        }
-        self.draw(&judged, &mut sofar.drawn, &mut sofar.unwritten, terminal)
-    }
-
-    /// Reads a file. A history of another object than a register is judged at once.
-    fn register(&self, file: &str, summary: &mut Summary, terminal: &mut Terminal) -> Result<Option<Columns>, Failure> {
+    /// Reads and checks one file. Also returns its picture, if `--svg` asks for one.
+    fn check(&self, file: &str, terminal: &Terminal) -> Result<(Report, Option<String>), Failure> {
         let (started, named) = (Instant::now(), self.model.as_deref());
-        let register = match self.reading.read(file, terminal)? {
-            Content::Register(columns) => modelled::register(named, columns),
-            Content::Events(history) => match modelled::model(named, &history) {
-                Some(model) => {
+        let finish = |report, read_s| Report { file: file.to_owned(), read_s, ..report };
+        let columns = match (self.reading.read(file, terminal)?, named) {
+            (Content::Register(columns), None | Some("register")) => Ok(columns),
+            (Content::Register(_), Some(name)) => {
+                let reason = format!("this form has operations of registers only, and none of a {name}: write events");
+                Err(FormatError { line: 1, reason })
+            }
+            (Content::Events(history), _) => {
+                let model =
+                    named.map_or_else(|| guess(&history), |name| MODELS.iter().find(|model| model.name == name));
+                if let Some(model) = model {
                     let read_s = started.elapsed().as_secs_f64();
-                    return self.check_object(model, file, &history, read_s, summary, terminal).map(|()| None);
+                    return Ok((finish(self.check_object(file, model, &history)?, read_s), None));
                 }
-                None => history.into_register(named.is_some()),
-            },
+                history.into_register(named.is_some())
+            }
         };
-        register.map(Some).map_err(|error| refused(file, error))
+        let read_s = started.elapsed().as_secs_f64();
+        let registers =
+            self.check_registers(file, columns.map_err(|error| refused(file, error))?, terminal.style.unicode)?;
+        let svg = self.svg.as_ref().and_then(|_| registers.svg());
+        Ok((finish(registers.report, read_s), svg))
     }
 
-    /// Judges the history of an object that is no register.
-    fn check_object(
-        &self,
-        model: &NamedModel,
-        file: &str,
-        history: &RawHistory,
-        read_s: f64,
-        summary: &mut Summary,
-        terminal: &mut Terminal,
-    ) -> Result<(), Failure> {
+    fn check_registers(&self, file: &str, columns: Columns, unicode: bool) -> Result<Registers, Failure> {
+        let mut registers = Registers::check(columns, &self.initial, self.options(), self.extent())
+            .map_err(|error| Failure::input(format!("{file}: --initial: {error}")))?;
+        registers.show_violations(unicode);
+        if self.order {
+            registers.show_order(unicode);
+        }
+        if self.verify {
+            registers.verify();
+        }
+        Ok(registers)
+    }
+
+    fn check_object(&self, file: &str, model: &NamedModel, history: &RawHistory) -> Result<Report, Failure> {
         let given = [
             (self.verify, "--verify"),
             (self.order, "--order"),
@@ -196,46 +186,28 @@ impl Check {
                 model.object
             )));
         }
-        let started = Instant::now();
-        let judged = model.judge(history, self.options().budget).map_err(|error| refused(file, error))?;
-        let check_s = started.elapsed().as_secs_f64();
-        let judged = Modelled { file, model, history, judged: &judged, read_s, check_s };
-        if let Some(doubt) = judged.doubt().filter(|_| self.model.is_none()) {
-            return Err(refused(file, doubt));
-        }
-        summary.operations += history.operations.len();
-        match judged.verdict() {
-            modelled::Verdict::Holds => {}
-            modelled::Verdict::Violation => summary.violations += 1,
-            modelled::Verdict::Unknown => summary.unknown += 1,
-        }
-        if terminal.json {
-            return terminal.line(&judged.line());
-        }
-        let times = format!("read in {}, checked in {}", duration(read_s), duration(check_s));
-        judged.tell(self.extent(), &times, terminal)
+        objects::check(model, self.model.is_none(), history, self.options().budget, self.extent())
+            .map_err(|error| refused(file, error))
     }
 
     fn extent(&self) -> Extent {
         if self.all { Extent::All } else { Extent::Core }
     }
 
-    /// Draws the first violation, or else the first order. `drawn` says whether what is drawn already is a violation.
+    /// Draws the first violation of all files, or else the first order.
     fn draw(
         &self,
-        judged: &Judged<'_>,
-        drawn: &mut Option<bool>,
-        unwritten: &mut Unwritten,
+        svg: Option<String>,
+        verdict: Verdict,
+        drawing: &mut Drawing,
         terminal: &mut Terminal,
     ) -> Result<(), Failure> {
-        let is_violation = judged.report.linearizable() == Some(false);
-        let is_better = drawn.is_none_or(|violation| is_violation && !violation);
-        if let (Some(path), true) = (&self.svg, is_better)
-            && let Some(picture) = judged.picture(self.extent())
-        {
-            *drawn = Some(is_violation);
-            let written = write_whole(path, picture).map_err(Failure::from);
-            if unwritten.attempt(written, "name another file with --svg")?.is_some() {
+        let is_better =
+            drawing.verdict.is_none_or(|drawn| drawn != Verdict::Violation && verdict == Verdict::Violation);
+        if let (Some(path), Some(svg), true) = (&self.svg, svg, is_better) {
+            drawing.verdict = Some(verdict);
+            let written = write_whole(path, svg).map_err(Failure::from);
+            if drawing.unwritten.attempt(written, "name another file with --svg")?.is_some() {
                 terminal.remark(&format!("drawn: {}", path.display()))?;
             }
         }

@@ -71,10 +71,11 @@ fn bytes(file: &str, form: Option<Form>, limit_mib: u32, terminal: &Terminal) ->
     let bar = terminal.progress(length, &format!("reading {file}"));
     let mut source = BufReader::new(bar.wrap_read(source));
     // As many bytes as there are: a pipe may give them one by one.
-    let mut magic = [0; 2];
-    let begun = fill(&mut source, &mut magic).map_err(unreadable)?;
-    let whole = Cursor::new(magic).take(begun as u64).chain(source);
-    let mut text: Box<dyn Read> = if magic == GZIP { Box::new(MultiGzDecoder::new(whole)) } else { Box::new(whole) };
+    let mut magic = Vec::new();
+    source.by_ref().take(2).read_to_end(&mut magic).map_err(unreadable)?;
+    let is_gzip = magic == GZIP;
+    let whole = Cursor::new(magic).chain(source);
+    let mut text: Box<dyn Read> = if is_gzip { Box::new(MultiGzDecoder::new(whole)) } else { Box::new(whole) };
     let mut bytes = Vec::new();
     loop {
         let read = text.by_ref().take(CHUNK).read_to_end(&mut bytes).map_err(unreadable)?;
@@ -100,15 +101,3 @@ fn bytes(file: &str, form: Option<Form>, limit_mib: u32, terminal: &Terminal) ->
 
 /// The first bytes of gzipped data.
 const GZIP: [u8; 2] = [0x1f, 0x8b];
-
-/// Reads until `into` is full or the source ends; returns how much that was.
-fn fill(source: &mut impl Read, into: &mut [u8]) -> std::io::Result<usize> {
-    let mut filled = 0;
-    while filled < into.len() {
-        match source.read(&mut into[filled..])? {
-            0 => break,
-            read => filled += read,
-        }
-    }
-    Ok(filled)
-}
