@@ -7,30 +7,10 @@
 //! `cargo run --release -- PROGRAM` adds a checker in any language. PROGRAM reads the history from its standard input,
 //! as the JSON lines of `schism check`, and prints its verdict and the seconds of its quickest check: `true 0.25`.
 
-#![allow(dead_code, unused_imports)]
-
-/// The checker alone, without the simulator that the crate around it needs.
-#[path = "../../../src/check"]
-pub mod check {
-    pub mod linearizability;
-}
-#[path = "../../../crates/check/src/history/mod.rs"]
-pub mod history;
-#[path = "../../../src/kv/mod.rs"]
-pub mod kv;
-#[path = "../../../crates/trace/src/rng/mod.rs"]
-pub mod rng;
-/// The part of the trace that the shared vocabulary needs.
-pub mod trace {
-    /// A host's number.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-    pub struct HostId(pub u16);
-}
-
-use check::linearizability::generate::{Mix, Shape, generate};
-use check::linearizability::{Options, check_columns};
-use history::Columns;
-use history::columns::{Call, Ending, Row};
+use schism_check::history::Columns;
+use schism_check::history::columns::{Call, Ending, Row};
+use schism_check::linearizability::generate::{Mix, Shape, generate};
+use schism_check::linearizability::{Options, check_columns};
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;
@@ -102,7 +82,7 @@ fn child(checker: &str, row: usize) -> Option<f64> {
         .spawn()
         .unwrap_or_else(|error| panic!("{checker} does not start: {error}"));
     if let Some(mut input) = child.stdin.take() {
-        let written = input.write_all(history::formats::write_json(&history_of(row)).as_bytes());
+        let written = input.write_all(schism_check::history::formats::write_json(&history_of(row)).as_bytes());
         written.unwrap_or_else(|error| panic!("{checker} does not read the history: {error}"));
     }
     // Generating the history is not measured, but takes time as well.

@@ -20,6 +20,7 @@
 
 use super::primaries::{Tenure, tenures};
 use super::{Certificate, CheckName, Violation, seconds};
+use crate::sort::ColdSort;
 use schism_trace::{HostId, LEASE_STEPS, Trace, What};
 use std::collections::BTreeMap;
 
@@ -53,7 +54,7 @@ fn held_by_two(trace: &Trace, clocks_ns: u64) -> Option<Violation> {
         Some(Tenure { until_ns: tenure.until_ns.min(sure_ns).min(clocks_ns), ..tenure })
     };
     let mut beliefs: Vec<Tenure> = tenures(trace).into_iter().filter_map(believed).collect();
-    beliefs.sort_by_key(|belief| belief.from_ns);
+    beliefs.cold_sort_by_key(|belief| belief.from_ns);
     let (one, other) = beliefs.iter().enumerate().find_map(|(at, other)| {
         let is_rival = |one: &&Tenure| one.scope == other.scope && one.node != other.node;
         let rival =

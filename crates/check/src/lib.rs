@@ -1,21 +1,34 @@
-//! The checks. Each reads only the history and the trace and knows no system, so it can check a history from another
-//! test as well. One property a file; the header cites paper and section.
+#![doc = include_str!("../README.md")]
 
+pub mod history;
+pub mod linearizability;
+pub mod models;
+mod sort;
+pub mod transactions;
+
+// The checks of a simulated run, one property per file. They read the trace, so only the testbed can call them.
+#[doc(hidden)]
 pub mod catch_up;
 mod causality;
+#[doc(hidden)]
 pub mod connected_majority;
+#[doc(hidden)]
 pub mod convergence;
-pub mod history;
+#[doc(hidden)]
 pub mod leases;
-pub mod linearizability;
+#[doc(hidden)]
 pub mod liveness;
+#[doc(hidden)]
 pub mod lost_write;
-pub mod models;
+#[doc(hidden)]
 pub mod primaries;
+#[doc(hidden)]
 pub mod raft;
+#[doc(hidden)]
 pub mod split_brain;
-pub mod transactions;
+#[doc(hidden)]
 pub mod vacuity;
+#[doc(hidden)]
 pub mod versions;
 
 pub use linearizability::Budget;
@@ -151,6 +164,7 @@ pub enum CheckName {
 }
 
 /// Simulated nanoseconds as seconds for people.
+#[doc(hidden)]
 pub fn seconds(t_ns: u64) -> String {
     format!("{:.3} s", t_ns as f64 / 1e9)
 }

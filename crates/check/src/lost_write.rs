@@ -21,6 +21,7 @@ mod families;
 
 use super::{Certificate, CheckName, Violation, seconds};
 use crate::history::{History, Operation};
+use crate::sort::ColdSort;
 use families::Families;
 use schism_trace::kv::{Key, Op};
 use std::collections::BTreeMap;
@@ -32,7 +33,7 @@ pub fn check(history: &History) -> Vec<Violation> {
         keys.entry(operation.key()).or_default().push(operation);
     }
     let mut lost: Vec<(&Operation, &Operation)> = keys.into_values().flat_map(|operations| lost(&operations)).collect();
-    lost.sort_by_key(|(write, _)| (write.start_ns, write.id));
+    lost.cold_sort_by_key(|(write, _)| (write.start_ns, write.id));
     lost.into_iter().map(|(write, proof)| violation(write, proof)).collect()
 }
 

@@ -5,6 +5,7 @@
 //! legitimately believes so for a while.
 
 use crate::history::{History, Operation};
+use crate::sort::ColdSort;
 use schism_trace::{HostId, HostSet, Role, Scope, Trace, What};
 use std::collections::BTreeMap;
 
@@ -75,7 +76,7 @@ fn overlaps_of(tenures: impl IntoIterator<Item = Tenure>) -> Vec<Overlap> {
         edges.push((from_ns, scope, node, 1));
         edges.push((until_ns, scope, node, -1));
     }
-    edges.sort_unstable();
+    edges.cold_sort();
     let mut acting: BTreeMap<Scope, BTreeMap<HostId, i32>> = BTreeMap::new();
     let mut overlaps: Vec<Overlap> = Vec::new();
     let mut last_ns = 0;

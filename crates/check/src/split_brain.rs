@@ -11,6 +11,7 @@ use super::causality::Causality;
 use super::primaries::{Tenure, tenures};
 use super::{Certificate, CheckName, Violation, seconds};
 use crate::history::{History, Operation};
+use crate::sort::ColdSort;
 use schism_trace::kv::{Key, Tag};
 use schism_trace::{HostId, MessageId, MessageKind, Trace, What};
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,7 +132,7 @@ fn acks<'a>(history: &'a History, suspect: &Suspect, tenures: &[Tenure], known: 
             }));
         }
     }
-    acks.sort_by_key(|ack| ack.event);
+    acks.cold_sort_by_key(|ack| ack.event);
     acks
 }
 

@@ -17,7 +17,7 @@ pub const NEVER_NS: u64 = u64::MAX;
 pub const LATEST_NS: u64 = 1 << 62;
 
 /// The client of the writes that stand for the keys' initial values ([`Columns::begin_with`]).
-pub const INITIAL_CLIENT: u32 = u32::MAX;
+pub(crate) const INITIAL_CLIENT: u32 = u32::MAX;
 
 /// An operation's request and what its answer told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -98,7 +98,7 @@ enum Kind {
 
 /// What an operation demands of the state and does to it, as bits. The engines look at nothing else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Effect(u8);
+pub(crate) struct Effect(u8);
 
 impl Effect {
     const OBSERVES: u8 = 1;
@@ -189,7 +189,7 @@ pub enum Label {
 
 impl Label {
     /// The text itself, or the spelling.
-    pub fn spelling(&self) -> &str {
+    pub(crate) fn spelling(&self) -> &str {
         match self {
             Label::Text(text) | Label::Other(text) => text,
         }
@@ -220,12 +220,12 @@ impl Labels {
     pub const FIRST: u64 = 1 << 63;
 
     /// The number that stands for a text. Linear in the number of labels; readers of files keep a map of their own.
-    pub fn text(&mut self, text: &str) -> u64 {
+    pub(crate) fn text(&mut self, text: &str) -> u64 {
         self.value(Label::Text(text.to_owned()))
     }
 
     /// The number that stands for a value. Linear in the number of labels.
-    pub fn value(&mut self, label: Label) -> u64 {
+    pub(crate) fn value(&mut self, label: Label) -> u64 {
         if let Some((number, _)) = self.values.iter().find(|(_, known)| **known == label) {
             return *number;
         }
@@ -235,12 +235,12 @@ impl Labels {
     }
 
     /// A value's text, or its spelling.
-    pub fn spelling(&self, value: u64) -> String {
+    pub(crate) fn spelling(&self, value: u64) -> String {
         self.values.get(&value).map_or_else(|| value.to_string(), |label| label.spelling().to_owned())
     }
 
     /// The number a text spells, if it is the usual spelling of a number below [`Labels::FIRST`].
-    pub fn number(text: &str) -> Option<u64> {
+    pub(crate) fn number(text: &str) -> Option<u64> {
         let usual = text == "0" || text.starts_with(|first: char| matches!(first, '1'..='9'));
         text.parse().ok().filter(|number| usual && *number < Labels::FIRST)
     }
@@ -250,22 +250,22 @@ impl Labels {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Columns {
     /// Operation ids.
-    pub ids: Vec<u32>,
+    pub(crate) ids: Vec<u32>,
     /// Clients.
-    pub clients: Vec<u32>,
+    pub(crate) clients: Vec<u32>,
     /// Keys.
-    pub keys: Vec<u32>,
+    pub(crate) keys: Vec<u32>,
     kinds: Vec<Kind>,
     /// What each operation demands and does.
-    pub effects: Vec<Effect>,
+    pub(crate) effects: Vec<Effect>,
     /// Values observed, where [`Effect::observes`] and not [`Effect::observes_absent`].
-    pub first: Vec<u64>,
+    pub(crate) first: Vec<u64>,
     /// Values written, where [`Effect::writes`] and not [`Effect::writes_absent`].
-    pub second: Vec<u64>,
+    pub(crate) second: Vec<u64>,
     /// Invocations, in nanoseconds.
-    pub starts: Vec<u64>,
+    pub(crate) starts: Vec<u64>,
     /// Completions, in nanoseconds; [`NEVER_NS`] where unknown.
-    pub ends: Vec<u64>,
+    pub(crate) ends: Vec<u64>,
     /// The requests of cas operations that did not match: (row, expected, new), ascending.
     mismatches: Vec<(u32, Option<u64>, u64)>,
     /// Texts behind interned numbers.
@@ -405,7 +405,7 @@ impl Columns {
 
     /// Gives keys values before the first operation: adds for each an acknowledged write by [`INITIAL_CLIENT`] that was
     /// over before the first operation began. A history that begins at time 0 is shifted by a nanosecond to make room.
-    pub fn begin_with(&mut self, initial: &[(u32, u64)]) {
+    pub(crate) fn begin_with(&mut self, initial: &[(u32, u64)]) {
         if !initial.is_empty() && self.starts.contains(&0) {
             let later = |ns: &mut u64| *ns = if *ns == NEVER_NS { NEVER_NS } else { (*ns + 1).min(LATEST_NS) };
             let marks = self.marks.iter_mut().map(|mark| &mut mark.at_ns);
@@ -421,12 +421,12 @@ impl Columns {
     }
 
     /// A value as people write it: its label, or the number itself. Different values are written differently.
-    pub fn value_text(&self, value: u64) -> String {
+    pub(crate) fn value_text(&self, value: u64) -> String {
         self.labels.values.get(&value).map_or_else(|| value.to_string(), Label::to_string)
     }
 
     /// A client as people write it: `client 3`, or `client alice`.
-    pub fn client_text(&self, client: u32) -> String {
+    pub(crate) fn client_text(&self, client: u32) -> String {
         let name = self.labels.clients.get(&client);
         name.map_or_else(|| format!("client {client}"), |label| format!("client {label}"))
     }

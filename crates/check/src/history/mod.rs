@@ -7,10 +7,12 @@
 pub mod columns;
 pub mod formats;
 pub mod transaction;
+#[doc(hidden)]
 pub mod visible;
 
 pub use columns::Columns;
 
+use crate::sort::ColdSort;
 use schism_trace::HostId;
 use schism_trace::kv::{Key, Op, Response, Tag};
 use serde::{Deserialize, Serialize};
@@ -117,6 +119,6 @@ impl Operation {
 impl History {
     /// Sorts operations by invocation, ties by id.
     pub fn sort(&mut self) {
-        self.operations.sort_by_key(|operation| (operation.start_ns, operation.id));
+        self.operations.cold_sort_by_key(|operation| (operation.start_ns, operation.id));
     }
 }

@@ -4,6 +4,7 @@ use super::keys::{NEVER, Packed};
 use super::witness::{DeleteNeeded, Life, Reason, Witness};
 use super::zones::{Conflict, Limits};
 use crate::history::Columns;
+use crate::sort::ColdSort;
 use schism_trace::kv::Key;
 
 /// Translates an engine's conflict from positions among one key's operations into operation ids.
@@ -51,7 +52,7 @@ fn finish(columns: &Columns, key: u32, packed: &[Packed], reason: Reason) -> Wit
     if !matches!(reason, Reason::NoOrder { .. }) {
         prove_happened(packed, &mut rows);
     }
-    rows.sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
+    rows.cold_sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
     let answered = rows.iter().map(|row| columns.ends[*row]).filter(|end| *end != u64::MAX).max();
     let at_ns = match &reason {
         Reason::NoOrder { until_ns, .. } if *until_ns != u64::MAX => *until_ns,

@@ -36,6 +36,7 @@ mod zones;
 pub use witness::{DeleteNeeded, Life, Reason, Witness};
 
 use crate::history::{Columns, History};
+use crate::sort::ColdSort;
 use keys::{ByKey, Packed};
 use schism_trace::kv::Key;
 use serde::{Deserialize, Serialize};
@@ -112,8 +113,7 @@ pub struct KeyReport {
 }
 
 /// The engines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Engine {
     /// O(n log n), for unique values.
     Zones,
@@ -256,7 +256,7 @@ fn in_parallel<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + S
         let threads: Vec<_> = (0..jobs.min(count)).map(|_| scope.spawn(worker)).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("checking a key does not panic")).collect()
     });
-    done.sort_unstable_by_key(|(index, _)| *index);
+    done.cold_sort_by_key(|(index, _)| *index);
     done.into_iter().map(|(_, result)| result).collect()
 }
 

@@ -13,6 +13,7 @@
 
 use super::keys::{Instant, Packed};
 use super::zones::{self, Conflict, Zones};
+use crate::sort::ColdSort;
 use std::collections::BTreeSet;
 
 /// A value, or absence.
@@ -117,7 +118,7 @@ fn suffix(kept: &mut Kept, until: Instant, fails: &mut impl Fails) -> Option<u32
         effect.observes() && !effect.negated() && !effect.special() && !effect.writes() && operation.end < until
     };
     let mut reads: Kept = kept.iter().filter(|(_, operation)| tells(operation)).copied().collect();
-    reads.sort_by_key(|(at, operation)| (operation.end, *at));
+    reads.cold_sort_by_key(|(at, operation)| (operation.end, *at));
     // A later read leaves fewer operations, so if they have no order, those from an earlier read have none either.
     let (mut low, mut high) = (0, reads.len());
     while low < high {

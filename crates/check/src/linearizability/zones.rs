@@ -182,30 +182,6 @@ pub(super) fn decide<const MUTANT: u8>(operations: &[Packed]) -> Zones {
     Zones::Fit(layout)
 }
 
-/// Each cluster's chain, by its first cluster, and place in the chain; `None` if zones do not apply.
-pub(super) type Chains = Option<(Layout, Vec<(u32, u32)>)>;
-
-/// The chains of one key without regard to time; an error if no order of the writes gives what was seen.
-pub(super) fn chains(operations: &[Packed]) -> Result<Chains, ()> {
-    let Some(mut layout) = clusters(operations).map_err(drop)? else { return Ok(None) };
-    read::<0>(operations, &mut layout).map_err(drop)?;
-    link::<0>(operations, &mut layout).map_err(drop)?;
-    let mut chains: Vec<(u32, u32)> = (0..layout.clusters.len() as u32).map(|at| (at, 0)).collect();
-    let (mut kept, mut reached) = (0, 0);
-    for head in 0..layout.clusters.len() as u32 {
-        let cluster = layout.clusters[head as usize];
-        kept += usize::from(cluster.kept);
-        if cluster.kept && cluster.previous == NOBODY {
-            for (place, (at, _)) in layout.chain(head).enumerate() {
-                chains[at as usize] = (head, place as u32);
-                reached += 1;
-            }
-        }
-    }
-    // A circle of cas is reached from no first write.
-    if reached < kept { Err(()) } else { Ok(Some((layout, chains))) }
-}
-
 /// One cluster per write; `None` if zones do not apply.
 fn clusters(operations: &[Packed]) -> Result<Option<Layout>, Conflict> {
     let (mut least, mut greatest, mut writes) = (u64::MAX, 0, 0);

@@ -2,6 +2,7 @@
 //! edges are cas. See the header of `lost_write` for what they prove.
 
 use crate::history::{Operation, Status};
+use crate::sort::ColdSort;
 use schism_trace::kv::{Op, Value};
 use std::collections::BTreeMap;
 
@@ -151,13 +152,13 @@ impl<'a> Families<'a> {
         }
         let from_absence = |root: &usize| matches!(self.nodes[*root].writer.op, Op::Cas { expected: None, .. });
         self.from_absence = self.family_seen.keys().copied().filter(from_absence).collect();
-        self.by_lineage_end.sort_unstable();
+        self.by_lineage_end.cold_sort();
         let mut latest = 0;
         for (_, start) in &mut self.by_lineage_end {
             latest = latest.max(*start);
             *start = latest;
         }
-        self.deletes.sort_unstable();
+        self.deletes.cold_sort();
         // Keep the running maximum of ends beside the starts.
         let mut latest = 0;
         for (_, end) in &mut self.deletes {

@@ -17,6 +17,7 @@ use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
 use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use crate::sort::ColdSort;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -222,7 +223,7 @@ struct Sums(Vec<(u64, i64)>);
 
 impl Sums {
     fn of(mut numbers: Vec<(u64, i64)>) -> Sums {
-        numbers.sort_unstable();
+        numbers.cold_sort();
         let mut sum = 0i64;
         numbers.iter_mut().for_each(|(_, number)| {
             sum = sum.saturating_add(*number);
@@ -396,7 +397,7 @@ impl<'a> Observed<'a> {
     fn disorder(&self) -> Option<Evidence> {
         let timeline = self.timeline;
         let mut reads = self.reads.clone();
-        reads.sort_by_key(|(at, sum)| (*sum, timeline.begin(*at)));
+        reads.cold_sort_by_key(|(at, sum)| (*sum, timeline.begin(*at)));
         let most = reads.last().map_or(0, |read| read.1) as usize;
         // By number of adds: the read of at most so many that began last, and the read of at least so many that ended first.
         let mut began: Vec<Option<usize>> = vec![None; most + 1];
@@ -441,7 +442,7 @@ impl<'a> Observed<'a> {
         if let Some(nowhere) = adds.iter().find(|(first, last)| first > last) {
             return Err(*nowhere);
         }
-        adds.sort_unstable();
+        adds.cold_sort();
         let (mut next, mut waiting) = (0, BinaryHeap::new());
         // The run of places, up to now, that was only given to adds that had to be there.
         let mut run: Vec<(usize, usize)> = Vec::new();

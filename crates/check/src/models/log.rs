@@ -14,6 +14,7 @@ use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
 use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use crate::sort::ColdSort;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -319,7 +320,7 @@ impl<'a> Observed<'a> {
         };
         let reads = self.reads.iter().map(|read| (2 * (read.from + read.records.len()), read.at));
         let mut order: Vec<(usize, usize)> = self.appends.iter().filter_map(append).chain(reads).collect();
-        order.sort_unstable();
+        order.cold_sort();
         order
     }
 

@@ -11,6 +11,7 @@ use crate::history::columns::{Call, Ending, NEVER_NS, Row};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::model::{Evidence, Finding, Model};
 use crate::linearizability::{Budget, Options, Verdict, check_columns};
+use crate::sort::ColdSort;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
@@ -119,8 +120,8 @@ fn is_of_fence(name: &Edn) -> bool {
 fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
     let explained_by = Some("a lock without fences".to_owned());
     let (mut by_begin, mut by_end) = (fences.to_vec(), fences.to_vec());
-    by_begin.sort_by_key(|(at, _)| object.begin(*at));
-    by_end.sort_by_key(|(at, _)| object.end(*at));
+    by_begin.cold_sort_by_key(|(at, _)| object.begin(*at));
+    by_end.cold_sort_by_key(|(at, _)| object.end(*at));
     let mut ended = by_end.into_iter().peekable();
     let mut greatest: Option<(usize, i64)> = None;
     for (at, fence) in by_begin {
@@ -186,7 +187,7 @@ fn shared(object: &Object) -> Option<Evidence> {
     // The holder of each moment is the one who acquired it last, and has not begun to release it.
     let mut holder: Option<usize> = None;
     let mut in_order: Vec<usize> = acquired().collect();
-    in_order.sort_by_key(|at| object.end(*at));
+    in_order.cold_sort_by_key(|at| object.end(*at));
     for second in in_order {
         if let Some(first) = holder.filter(|first| object.end(*first) < object.begin(second)) {
             let release = (first..count).find(|at| is(*at, "release") && process(*at) == process(first));

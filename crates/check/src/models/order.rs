@@ -4,6 +4,7 @@ use super::timeline::Timeline;
 use crate::history::columns::NEVER_NS;
 use crate::linearizability::Budget;
 use crate::linearizability::model::{Evidence, Finding, Invocation, Model, ModelAnswer, check_model};
+use crate::sort::ColdSort;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -89,14 +90,14 @@ pub(super) fn first_wrong(
     let end_ns = |at: usize| timeline.spans[at].end_ns;
     let is_answered = |at: &usize| timeline.is_ok(*at);
     let mut answers: Vec<usize> = concerned.iter().copied().filter(is_answered).collect();
-    answers.sort_by_key(|at| end_ns(*at));
+    answers.cold_sort_by_key(|at| end_ns(*at));
     let breaks = answers.partition_point(|at| has_order(end_ns(*at))).min(answers.len() - 1);
     let breaks = answers[breaks];
     let mut near: Vec<usize> =
         concerned.into_iter().filter(|at| timeline.spans[*at].start_ns <= end_ns(breaks)).collect();
     // Those of unknown outcome last for ever, and count by their beginning.
     let last_ns = |at: usize| if end_ns(at) == NEVER_NS { timeline.spans[at].start_ns } else { end_ns(at) };
-    near.sort_by_key(|at| Reverse((*at == breaks, last_ns(*at))));
+    near.cold_sort_by_key(|at| Reverse((*at == breaks, last_ns(*at))));
     let operations: BTreeSet<usize> = near.into_iter().take(1 + SHOWN).collect();
     (breaks, operations.into_iter().collect())
 }

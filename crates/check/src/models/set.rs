@@ -15,6 +15,7 @@ use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
 use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use crate::sort::ColdSort;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -248,7 +249,7 @@ impl<'a> Observed<'a> {
     /// Two operations that the answers put in one order, and time in the other.
     fn disorder(&self, added: &BTreeMap<u32, usize>) -> Option<Evidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
-        reads.sort_by_key(|read| read.seen.len());
+        reads.cold_sort_by_key(|read| read.seen.len());
         if let Some(pair) = reads.windows(2).find(|pair| kinds(&pair[1].seen, &pair[0].seen).is_some()) {
             return Some(self.forked(pair[0], pair[1]));
         }
@@ -274,7 +275,7 @@ impl<'a> Observed<'a> {
                 order.push((place, false, *at));
             }
         }
-        order.sort_unstable();
+        order.cold_sort();
         // Of all operations in earlier places, the one that began last.
         let (mut last, mut waiting): (Option<usize>, Option<usize>) = (None, None);
         let later = |one: Option<usize>, at: usize| {

@@ -4,6 +4,7 @@ use super::order::{BUDGET_SPENT, search};
 use crate::linearizability::Budget;
 use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
 use crate::seconds;
+use crate::sort::ColdSort;
 use std::cmp::Reverse;
 use std::fmt::Debug;
 
@@ -50,7 +51,7 @@ where
 /// The indices of each key's operations, in order of invocation, given the key and the start of each operation.
 fn by_key(operations: Vec<(u64, u64)>) -> Vec<Vec<usize>> {
     let mut indices: Vec<usize> = (0..operations.len()).collect();
-    indices.sort_by_key(|at| operations[*at]);
+    indices.cold_sort_by_key(|at| operations[*at]);
     indices.chunk_by(|one, other| operations[*one].0 == operations[*other].0).map(<[usize]>::to_vec).collect()
 }
 
@@ -70,7 +71,7 @@ where
     let first = ends.partition_point(|at_ns| search(model, &until(*at_ns), budget) != Some(false));
     let mut known = ends.get(first).map_or(Vec::new(), |at_ns| until(*at_ns));
     let mut before: Vec<usize> = (0..known.len()).filter(|at| known[*at].ret.is_some()).collect();
-    before.sort_by_key(|at| Reverse(known[*at].end_ns));
+    before.cold_sort_by_key(|at| Reverse(known[*at].end_ns));
     let Some((&last, before)) = before.split_first() else {
         return Evidence::new("no order explains the answers".to_owned(), &[]);
     };

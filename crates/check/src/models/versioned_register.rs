@@ -12,6 +12,7 @@ use crate::history::columns::Ending;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::Budget;
 use crate::linearizability::model::{Evidence, Finding, Model};
+use crate::sort::ColdSort;
 use std::collections::BTreeMap;
 
 pub(super) const MODEL: NamedModel = NamedModel {
@@ -186,7 +187,7 @@ impl<'a> Register<'a> {
         let updates = self.updates.iter().filter_map(|update| place(update, false));
         let mut order: Vec<(u64, bool, usize)> =
             updates.chain(self.reads.iter().filter_map(|read| place(read, true))).collect();
-        order.sort_unstable();
+        order.cold_sort();
         let object = self.object;
         // Of all in earlier places, the one that began last.
         let mut last: Option<(u64, usize)> = None;

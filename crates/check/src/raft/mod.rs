@@ -21,6 +21,7 @@ mod state_machine_safety;
 mod storage_contract;
 
 use super::{CheckName, Violation, seconds};
+use crate::sort::ColdSort;
 use cluster::{LeaderId, Replicas};
 use schism_trace::{Event, HostId, Trace, What};
 
@@ -58,7 +59,7 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         });
         cluster.apply(event);
     }
-    violations.sort_by_key(|violation: &Violation| violation.check);
+    violations.cold_sort_by_key(|violation: &Violation| violation.check);
     violations
 }
 

@@ -8,6 +8,7 @@
 use super::{Anomaly, Fate, Finding, Transaction};
 use crate::history::transaction::Consistency;
 use crate::seconds;
+use crate::sort::ColdSort;
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, EdgeIndex, EdgeReference, NodeIndex};
 use petgraph::visit::{EdgeFiltered, EdgeRef};
@@ -153,7 +154,7 @@ impl<'a> Graph<'a> {
         let transactions = self.order.transactions;
         let count = transactions.len();
         let mut begun: Vec<usize> = self.order.took_effect.iter().copied().collect();
-        begun.sort_by_key(|at| (transactions[*at].start_ns, *at));
+        begun.cold_sort_by_key(|at| (transactions[*at].start_ns, *at));
         for (instant, &at) in begun.iter().enumerate() {
             self.add(count + instant, at, Why::Later);
             if instant + 1 < begun.len() {

@@ -3,6 +3,7 @@
 
 use super::FormatError;
 use crate::history::columns::Label;
+use crate::sort::ColdSort;
 use std::borrow::Cow;
 
 /// A value of EDN or JSON. Lists count as vectors, to which they are equal.
@@ -46,7 +47,7 @@ impl Edn {
     }
 
     /// Whether it contains other values.
-    pub fn is_collection(&self) -> bool {
+    pub(crate) fn is_collection(&self) -> bool {
         matches!(self, Edn::Vector(_) | Edn::Set(_) | Edn::Map(_))
     }
 
@@ -69,7 +70,7 @@ impl Edn {
     }
 
     /// The value as a label, which differs from the labels of all other values.
-    pub fn label(&self) -> Label {
+    pub(crate) fn label(&self) -> Label {
         match self {
             Edn::Text(text) => Label::Text(text.clone()),
             other => Label::Other(other.spelt()),
@@ -77,7 +78,7 @@ impl Edn {
     }
 
     /// The name of a keyword, without colon.
-    pub fn keyword(&self) -> Option<&str> {
+    pub(crate) fn keyword(&self) -> Option<&str> {
         match self {
             Edn::Keyword(name) => Some(name),
             _ => None,
@@ -262,13 +263,13 @@ impl<'a> Reader<'a> {
                 let mut entries = entries.into_iter();
                 let pair = || Some((entries.next()?, entries.next()?));
                 let mut entries: Vec<(Edn, Edn)> = std::iter::from_fn(pair).collect();
-                entries.sort_unstable();
+                entries.cold_sort();
                 Ok(Edn::Map(entries))
             }
             Some(b'#') if self.text.get(self.at + 1) == Some(&b'{') => {
                 self.at += 1;
                 let mut elements = self.sequence(depth)?;
-                elements.sort_unstable();
+                elements.cold_sort();
                 Ok(Edn::Set(elements))
             }
             // `##NaN`, and `#'name`, which is a variable's name.

@@ -2,6 +2,7 @@
 
 use crate::history::Columns;
 use crate::history::columns::{Call, Ending, Label, Mark, NEVER_NS};
+use crate::sort::ColdSort;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -25,7 +26,7 @@ pub fn write(columns: &Columns) -> String {
         events.push((columns.starts[at], false, at));
         events.push((columns.ends[at], true, at));
     }
-    events.sort_unstable();
+    events.cold_sort();
     let last_ns = events.iter().rev().map(|event| event.0).find(|time| *time != NEVER_NS).unwrap_or(0);
     let names = &columns.labels.clients;
     let numbers = columns.clients.iter().copied().filter(|client| !names.contains_key(client));

@@ -18,6 +18,7 @@ mod register;
 
 use super::Columns;
 use super::columns::{LATEST_NS, Label, Labels};
+use crate::sort::ColdSort;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -209,7 +210,7 @@ fn sorted(columns: Columns) -> Columns {
         return columns;
     }
     let mut order: Vec<usize> = (0..columns.len()).collect();
-    order.sort_by_key(|at| place(*at));
+    order.cold_sort_by_key(|at| place(*at));
     let mut sorted: Columns = order.into_iter().map(|at| columns.row(at)).collect();
     (sorted.labels, sorted.marks) = (columns.labels, columns.marks);
     sorted

@@ -7,6 +7,7 @@
 use super::FormatError;
 use super::edn::Edn;
 use super::raw::Kind;
+use crate::sort::ColdSort;
 
 /// What an event says of its place among all events.
 #[derive(Debug, Clone, Default)]
@@ -111,7 +112,7 @@ pub(super) fn sort<E>(events: Vec<(Place, E)>, about: impl Fn(&E) -> (usize, boo
         };
         sorted.push((last, event));
     }
-    sorted.sort_by_key(|(index, _)| *index);
+    sorted.cold_sort_by_key(|(index, _)| *index);
     let mut before: Option<(i64, usize)> = None;
     for (index, event) in &sorted {
         let (line, is_nemesis) = about(event);

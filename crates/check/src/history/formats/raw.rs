@@ -70,7 +70,7 @@ pub struct RawOperation {
 
 impl RawOperation {
     /// What an update was given. A client may choose the value itself, and only the answer tells it.
-    pub fn given(&self) -> &Edn {
+    pub(crate) fn given(&self) -> &Edn {
         if self.asked == Edn::Nil { &self.told } else { &self.asked }
     }
 

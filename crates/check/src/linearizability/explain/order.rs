@@ -6,6 +6,7 @@
 
 use crate::history::Columns;
 use crate::linearizability::{Decision, Report};
+use crate::sort::ColdSort;
 
 /// An operation's place in an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +36,6 @@ pub fn order(columns: &Columns, report: &Report) -> Option<Vec<Placed>> {
         }
     }
     // Stable: operations of one key stay in their order.
-    placed.sort_by_key(|placed| placed.at_ns);
+    placed.cold_sort_by_key(|placed| placed.at_ns);
     Some(placed)
 }

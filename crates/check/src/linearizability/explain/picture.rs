@@ -6,6 +6,7 @@ use crate::history::Columns;
 use crate::history::columns::{Call, INITIAL_CLIENT, NEVER_NS, Row};
 use crate::linearizability::Witness;
 use crate::linearizability::witness::Reason;
+use crate::sort::ColdSort;
 use std::fmt::Write;
 
 /// How much of a long argument to draw.
@@ -76,7 +77,7 @@ pub fn shown(columns: &Columns, witness: &Witness, extent: Extent) -> Vec<u32> {
         |row: &Row| matches!(row.call, Call::Put(value) | Call::Cas { new: value, .. } if Some(value) == seen);
     let at_ns = first.map_or(witness.at_ns, |row| row.start_ns);
     let mut others: Vec<Row> = all.iter().filter_map(row).collect();
-    others.sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
+    others.cold_sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
     chosen.extend(others.iter().filter(|row| writes_it(row)).take(Extent::WRITES).map(|row| row.id));
     chosen.extend(others.iter().map(|row| row.id));
     let mut distinct: Vec<u32> = Vec::new();

@@ -3,6 +3,7 @@
 use super::super::{DeleteNeeded, Life};
 use super::{Row, before, seen, wrote};
 use crate::history::columns::Ending;
+use crate::sort::ColdSort;
 
 /// A stretch of time, in nanoseconds. At equal times invocations come before answers.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +55,7 @@ pub(super) fn too_few(
         }
         windows.push(Stretch { low: delete_after, high: read.high });
     }
-    windows.sort_by_key(|window| window.low);
+    windows.cold_sort_by_key(|window| window.low);
     if windows.windows(2).any(|pair| pair[1].low <= pair[0].high) {
         return Err("one delete could serve two of the reads".to_owned());
     }

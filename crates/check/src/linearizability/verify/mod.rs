@@ -3,13 +3,13 @@
 //! * [`replays`]: replays an order, one operation after another.
 //! * [`refutes`]: confirms a witness. It draws every conclusion about "comes before" that unique values allow, until
 //!   some operation comes before itself (`before`); or counts deletes (`deletes`); or, where the engine tried every
-//!   order of a few operations, tries them again ([`exhaustive`]).
+//!   order of a few operations, tries them again (`exhaustive`).
 //!
 //! It is meant to be read in five minutes, and is slow on purpose.
 
 mod before;
 mod deletes;
-pub mod exhaustive;
+pub(super) mod exhaustive;
 
 use super::{Decision, Reason, Report, Witness};
 use crate::history::Columns;

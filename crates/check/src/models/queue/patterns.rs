@@ -19,6 +19,7 @@ use crate::linearizability::Budget;
 use crate::linearizability::model::{Evidence, Finding, Model};
 use crate::models::order::{self, Call};
 use crate::models::timeline::{Timeline, Values};
+use crate::sort::ColdSort;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Of the values that were in the queue one after another, while somebody found it empty, so many are told.
@@ -137,7 +138,7 @@ impl Observed<'_> {
             .filter(|item| items[*item].dequeue.is_none() && deadlines[*item] < u64::MAX)
             .filter(|item| drained_from.is_none_or(|from| from > deadlines[*item]))
             .collect();
-        due.sort_by_key(|item| deadlines[*item]);
+        due.cold_sort_by_key(|item| deadlines[*item]);
         for (place, item) in due.iter().enumerate() {
             match takers.get(place).filter(|from| **from <= deadlines[*item]) {
                 Some(from) => items[*item] = items[*item].taken_from(*from),
@@ -157,7 +158,7 @@ impl Observed<'_> {
         // What came out, or was not there, when: by the instant after which it tells of everything that was in before.
         let emptied = self.said.empty.iter().map(|(at, _)| (self.timeline.begin(*at), self.timeline.end(*at)));
         let mut limits: Vec<(u64, u64)> = items.iter().map(|item| (item.in_from, item.out_by)).chain(emptied).collect();
-        limits.sort_unstable();
+        limits.cold_sort();
         for at in (1..limits.len()).rev() {
             limits[at - 1].1 = limits[at - 1].1.min(limits[at].1);
         }
@@ -173,8 +174,8 @@ impl Observed<'_> {
     /// An item that was in before another one's enqueue began, and was still in when that one was out.
     fn overtaken(&self, items: &[Item]) -> Option<Evidence> {
         let (mut by_end, mut by_begin): (Vec<&Item>, Vec<&Item>) = (items.iter().collect(), items.iter().collect());
-        by_end.sort_by_key(|item| item.in_by);
-        by_begin.sort_by_key(|item| item.in_from);
+        by_end.cold_sort_by_key(|item| item.in_by);
+        by_begin.cold_sort_by_key(|item| item.in_from);
         let mut before = by_end.into_iter().peekable();
         let mut stays: Option<&Item> = None;
         for later in by_begin {
@@ -192,7 +193,7 @@ impl Observed<'_> {
     fn drained_in_disorder(&self, items: &[Item]) -> Option<Evidence> {
         let mut drained: Vec<(usize, u32, &Item)> =
             items.iter().filter_map(|item| item.dequeue.map(|(at, turn)| (at, turn, item))).collect();
-        drained.sort_unstable_by_key(|(at, turn, _)| (*at, *turn));
+        drained.cold_sort_by_key(|(at, turn, _)| (*at, *turn));
         drained.chunk_by(|one, other| one.0 == other.0).find_map(|chunk| {
             let mut earliest: Option<&Item> = None;
             chunk.iter().rev().find_map(|(_, _, item)| {
@@ -208,7 +209,7 @@ impl Observed<'_> {
     /// A moment at which the queue was found empty, though something was in it all the while.
     fn never_empty(&self, items: &[Item]) -> Option<Evidence> {
         let mut present: Vec<&Item> = items.iter().filter(|item| item.in_by < item.out_from).collect();
-        present.sort_by_key(|item| item.in_by);
+        present.cold_sort_by_key(|item| item.in_by);
         // Stretches without a gap: the first item's place, where it begins and where it ends.
         let mut stretches: Vec<(usize, u64, u64)> = Vec::new();
         for (place, item) in present.iter().enumerate() {
