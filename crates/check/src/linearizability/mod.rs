@@ -10,7 +10,7 @@
 //! * `search`, exhaustive and within a budget, for everything else (`register`).
 //!
 //! A pass comes with an order (`order`), a violation with a [`Witness`]; [`verify`] checks both and shares no code with
-//! the engines. [`explain`] puts a witness into words and pictures; [`weaker`] says which weaker models still hold.
+//! the engines. [`explain`] puts a witness into words and pictures.
 //! [`model`] runs the search on other objects than registers; [`generate`] makes histories to try this on.
 //!
 //! Reads histories only. It knows no system, no trace, no file format, and no threads but its own.
@@ -30,13 +30,13 @@ mod states;
 mod texts;
 mod values;
 pub mod verify;
-pub mod weaker;
 mod witness;
 mod zones;
 
 pub use witness::{DeleteNeeded, Life, Reason, Witness};
 
 use crate::history::{Columns, History};
+use crate::sort::ColdSort;
 use keys::{ByKey, Packed};
 use schism_trace::kv::Key;
 use serde::{Deserialize, Serialize};
@@ -113,8 +113,7 @@ pub struct KeyReport {
 }
 
 /// The engines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Engine {
     /// O(n log n), for unique values.
     Zones,
@@ -257,7 +256,7 @@ fn in_parallel<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + S
         let threads: Vec<_> = (0..jobs.min(count)).map(|_| scope.spawn(worker)).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("checking a key does not panic")).collect()
     });
-    done.sort_unstable_by_key(|(index, _)| *index);
+    done.cold_sort_by_key(|(index, _)| *index);
     done.into_iter().map(|(_, result)| result).collect()
 }
 

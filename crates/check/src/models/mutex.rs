@@ -4,20 +4,20 @@
 //! its holder a number that is greater than all before (Hazelcast's `FencedLock`; Kleppmann, "How to do distributed locking",
 //! 2016), and the search has to find an order in which the fences rise.
 
+use super::events::{NamedModel, Object};
 use super::order::{self, Call as Tried};
-use super::{Evidence, Finding, Model, Object};
 use crate::history::Columns;
 use crate::history::columns::{Call, Ending, NEVER_NS, Row};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::model::Model as Sequential;
+use crate::linearizability::model::{Evidence, Finding, Model};
 use crate::linearizability::{Budget, Options, Verdict, check_columns};
+use crate::sort::ColdSort;
 
-pub(super) const MODEL: Model = Model {
+pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
     object: "a lock that anybody may release",
     promise: "linearizable",
     operations: &["acquire", "release"],
-    has_variants: true,
     is_sure: |operations: &[RawOperation]| !operations.is_empty(),
     judge,
 };
@@ -39,7 +39,7 @@ fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
         Verdict::Unknown => Finding::Undecided("the budget of the search ended first (raise --check-steps)".to_owned()),
         Verdict::Violation { .. } => {
             let evidence = shared(object).unwrap_or_else(|| no_order(object, budget));
-            Finding::Broken(vec![Evidence { still_holds: Some(VARIANTS.to_owned()), ..evidence }])
+            Finding::Broken(vec![Evidence { explained_by: Some(VARIANTS.to_owned()), ..evidence }])
         }
     })
 }
@@ -69,7 +69,7 @@ fn no_order(object: &Object, budget: Budget) -> Evidence {
         if &*object.operations[breaks].f == "acquire" { ("acquired", "free") } else { ("released", "held") };
     let sentence =
         format!("{} {did} the lock, but in no order of what was answered by then was it {state}", object.who(breaks));
-    Evidence { sentence, operations, still_holds: None }
+    Evidence::new(sentence, &operations)
 }
 
 /// The fences that acquires answered, by operation.
@@ -118,10 +118,10 @@ fn is_of_fence(name: &Edn) -> bool {
 
 /// Whether the fences of a lock that is sound without them rise.
 fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
-    let still_holds = Some("a lock without fences".to_owned());
+    let explained_by = Some("a lock without fences".to_owned());
     let (mut by_begin, mut by_end) = (fences.to_vec(), fences.to_vec());
-    by_begin.sort_by_key(|(at, _)| object.begin(*at));
-    by_end.sort_by_key(|(at, _)| object.end(*at));
+    by_begin.cold_sort_by_key(|(at, _)| object.begin(*at));
+    by_end.cold_sort_by_key(|(at, _)| object.end(*at));
     let mut ended = by_end.into_iter().peekable();
     let mut greatest: Option<(usize, i64)> = None;
     for (at, fence) in by_begin {
@@ -132,7 +132,7 @@ fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
             let (one, later) = (object.who(first), object.who(at));
             let sentence =
                 format!("{one} acquired the lock with fence {other}, and after that {later} with fence {fence}");
-            return Finding::Broken(vec![Evidence { sentence, operations: vec![first, at], still_holds }]);
+            return Finding::Broken(vec![Evidence { sentence, operations: vec![first, at], explained_by }]);
         }
     }
     let call = |at: usize| {
@@ -144,7 +144,7 @@ fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
     let happened = (0..object.operations.len()).filter(|at| object.operations[*at].ending != Ending::Fail);
     let mut finding = order::judge(&Fenced, object, &happened.map(call).collect::<Vec<_>>(), budget);
     if let Finding::Broken(evidence) = &mut finding {
-        evidence.iter_mut().for_each(|shown| shown.still_holds.clone_from(&still_holds));
+        evidence.iter_mut().for_each(|shown| shown.explained_by.clone_from(&explained_by));
     }
     finding
 }
@@ -152,7 +152,7 @@ fn fenced(object: &Object, fences: &[(usize, i64)], budget: Budget) -> Finding {
 /// The lock with its fences, for the search.
 struct Fenced;
 
-impl Sequential for Fenced {
+impl Model for Fenced {
     /// Whether it is held, and the greatest fence so far.
     type State = (bool, i64);
     /// Whether it is an acquire, and the fence that this answered.
@@ -187,7 +187,7 @@ fn shared(object: &Object) -> Option<Evidence> {
     // The holder of each moment is the one who acquired it last, and has not begun to release it.
     let mut holder: Option<usize> = None;
     let mut in_order: Vec<usize> = acquired().collect();
-    in_order.sort_by_key(|at| object.end(*at));
+    in_order.cold_sort_by_key(|at| object.end(*at));
     for second in in_order {
         if let Some(first) = holder.filter(|first| object.end(*first) < object.begin(second)) {
             let release = (first..count).find(|at| is(*at, "release") && process(*at) == process(first));
@@ -201,8 +201,8 @@ fn shared(object: &Object) -> Option<Evidence> {
                 });
                 let sentence =
                     format!("{} acquired the lock while {} held it, who {fate}", object.who(second), object.who(first));
-                let operations = [first, second].into_iter().chain(release).collect();
-                return Some(Evidence { sentence, operations, still_holds: None });
+                let operations: Vec<usize> = [first, second].into_iter().chain(release).collect();
+                return Some(Evidence::new(sentence, &operations));
             }
         }
         holder = Some(second);
