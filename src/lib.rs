@@ -22,7 +22,6 @@
 //! * [`harness`]: `cargo test` for your own service, with the attribute [`macro@test`] and a [`prelude`].
 //! * `cli` (feature `cli`): the command, to which other crates add commands and systems.
 //! * `strategy` (feature `proptest`): proptest strategies for fault schedules.
-//! * `campaign` (feature `cli`): what a sweep found, on one machine or on many, as one page.
 //! * [`report`]: output for people and scripts. [`sweep`]: many seeds on all cores.
 //! * [`shrink`](mod@shrink): finds the same violation with fewer faults, operations and hosts.
 //! * [`run`](mod@run): from a scenario to an outcome; [`run::compare`](mod@run::compare) drives several systems alike.

@@ -5,7 +5,6 @@
 //! only one seed if the seeds run in child processes: [`children`].
 
 pub mod children;
-pub mod rates;
 
 use crate::rng::seeds::Seeds;
 use std::any::Any;

@@ -3,14 +3,11 @@
 use super::exit::{Exit, Failure};
 use super::terminal::Terminal;
 use crate::campaign::Summary;
-use crate::campaign::coverage::Coverage;
 use crate::campaign::log::{Entry, Log};
-use crate::campaign::{Line, Pace};
 use clap::ValueEnum;
 use schism::check::CheckName;
 use schism::report::json;
 use schism::run::{Outcome, Verdict};
-use schism::shrink::Symptom;
 use schism_viewer::style::{WIDTH, wrap};
 use serde::Serialize;
 
@@ -31,9 +28,9 @@ pub struct Trouble {
     pub replay: String,
     #[serde(skip)]
     pub class: Class,
-    /// What checks found, if they found a violation that is not expected.
+    /// The checks that failed, if that was not expected.
     #[serde(skip)]
-    pub symptoms: Vec<Symptom>,
+    pub checks: Vec<String>,
 }
 
 /// What kind of trouble it is.
@@ -58,12 +55,6 @@ pub struct Found {
     pub troubles: Vec<Trouble>,
     /// Seeds that did not pass, within the limits that the scenario tolerates.
     pub tolerated: Vec<Trouble>,
-    /// What those of them that fail alike have in common, if that was asked for.
-    pub signatures: Vec<Line>,
-    /// Which situations the seeds met.
-    pub coverage: Coverage,
-    /// How fast the machines were, where that is known.
-    pub paces: Vec<Pace>,
 }
 
 impl Found {
@@ -81,7 +72,7 @@ impl Found {
 impl Trouble {
     /// What went wrong in the harness, not in the system.
     pub fn of_the_harness(seed: u64, why: String, replay: String) -> Trouble {
-        Trouble { seed, why, replay, class: Class::Harness, symptoms: Vec::new() }
+        Trouble { seed, why, replay, class: Class::Harness, checks: Vec::new() }
     }
 
     /// Whether it ends a sweep that is to end with failures: an inconclusive seed or a known limitation does not.
@@ -91,25 +82,21 @@ impl Trouble {
 }
 
 impl Expect {
-    /// What is wrong with an outcome, if anything is. `summary` must count it already.
-    pub fn complaint(self, outcome: &Outcome, summary: &Summary) -> Option<(Class, String)> {
+    /// Compares an outcome with the expectation. `summary` must count the outcome already. The caller sets `replay`.
+    pub fn trouble(self, outcome: &Outcome, summary: &Summary) -> Option<Trouble> {
         let is_only_unavailable = outcome.violations.iter().all(|found| found.check == CheckName::ConnectedMajority);
-        match (outcome.verdict, self) {
-            (Verdict::Violation, Expect::Violation) | (Verdict::Pass, Expect::Pass) => None,
-            (Verdict::Pass, Expect::Violation) => Some((Class::Verdict, "no violation".into())),
+        let (class, why) = match (outcome.verdict, self) {
+            (Verdict::Violation, Expect::Violation) | (Verdict::Pass, Expect::Pass) => return None,
+            (Verdict::Pass, Expect::Violation) => (Class::Verdict, "no violation".into()),
             (Verdict::Inconclusive, _) => {
-                Some((Class::Inconclusive, format!("inconclusive: {}", outcome.inconclusive.join("; "))))
+                (Class::Inconclusive, format!("inconclusive: {}", outcome.inconclusive.join("; ")))
             }
             (Verdict::Violation, Expect::Pass) if is_only_unavailable && summary.max_unavailable() > 0 => {
-                Some((Class::Unavailable, "unavailable despite a connected majority (known limitation)".into()))
+                (Class::Unavailable, "unavailable despite a connected majority (known limitation)".into())
             }
-            (Verdict::Violation, Expect::Pass) => Some((Class::Verdict, outcome.failed_checks().join(", "))),
-        }
-    }
-
-    /// What checks found in a violation that is not expected.
-    pub fn symptoms(self, outcome: &Outcome) -> Vec<Symptom> {
-        if self == Expect::Pass && outcome.verdict == Verdict::Violation { Symptom::all(outcome) } else { Vec::new() }
+            (Verdict::Violation, Expect::Pass) => (Class::Verdict, outcome.failed_checks().join(", ")),
+        };
+        Some(Trouble { seed: outcome.seed, why, replay: String::new(), class, checks: outcome.failed_checks() })
     }
 
     /// An error of the harness outweighs everything: with it, no other figure can be trusted. A finding outweighs
@@ -144,24 +131,18 @@ pub fn tell(trouble: &Trouble, terminal: &mut Terminal) -> Result<(), Failure> {
 pub fn recall(log: &Log, expect: Expect, summary: &mut Summary, replay: &dyn Fn(u64) -> String) -> Found {
     let mut found = Found::default();
     for (seed, entry) in &log.entries {
-        let mut symptoms = Vec::new();
-        let complaint = match entry {
+        match entry {
             Entry::Outcome(outcome) => {
                 summary.add(outcome);
-                found.coverage.add(outcome);
-                symptoms = expect.symptoms(outcome);
-                expect.complaint(outcome, summary)
+                match expect.trouble(outcome, summary) {
+                    Some(trouble) => found.troubles.push(Trouble { replay: replay(*seed), ..trouble }),
+                    None => found.fine.push(*seed),
+                }
             }
             Entry::NoOutcome(none) => {
                 summary.add_none(none.how);
-                Some((Class::Harness, none.why.clone()))
+                found.troubles.push(Trouble::of_the_harness(*seed, none.why.clone(), replay(*seed)));
             }
-        };
-        match complaint {
-            Some((class, why)) => {
-                found.troubles.push(Trouble { seed: *seed, why, replay: replay(*seed), class, symptoms })
-            }
-            None => found.fine.push(*seed),
         }
     }
     for seed in &log.contradictions {

@@ -2,26 +2,19 @@
 
 use super::exit::{Exit, Failure};
 use super::findings::{Expect, recall, tell};
-use super::named::load;
 use super::recordings::{quoted, run_command};
 use super::reports::Reports;
-use super::signatures::Swept;
 use super::sweep::Sweep;
 use super::sweep_summary::print;
 use super::terminal::Terminal;
 use super::unwritten::Unwritten;
 use super::warn::warn;
-use super::whole::Whole;
-use super::{Jobs, options, pace};
-use crate::campaign::Pace;
 use crate::campaign::Summary;
 use crate::campaign::log::{Entry, Header};
 use crate::campaign::merge::{Merge, MissingShard};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use schism::report::file::write_whole;
 use schism::report::json;
-use schism::trace::digest;
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
@@ -53,10 +46,6 @@ pub struct MergeLogs {
     expect: Expect,
     #[command(flatten)]
     reports: Reports,
-    #[command(flatten)]
-    whole: Whole,
-    #[command(flatten)]
-    jobs: Jobs,
 }
 
 impl SweepOrMerge {
@@ -142,12 +131,9 @@ impl MergeLogs {
         troubles.try_for_each(|trouble| tell(trouble, terminal))?;
         summary.finish(Duration::ZERO, summary.seeds + missing);
         found.set_aside_tolerated(&summary);
-        found.paces = paces(&self.files);
         let mut unwritten = Unwritten::default();
-        self.whole.group(|| swept(header, self.jobs), &mut found, &|| false, &mut unwritten, terminal)?;
         print(&summary, None, terminal)?;
         self.reports.write(&summary, &found, &mut unwritten, terminal)?;
-        self.whole.write(&summary, &found, &mut unwritten, terminal)?;
         Ok(unwritten.exit(self.expect.exit(&summary)))
     }
 }
@@ -166,26 +152,6 @@ fn read(path: &Path, merge: &mut Merge) -> Result<u64, Failure> {
         warn(&format!("{name}: lines that cannot be read, as after a full disk, are left out: {broken}"));
     }
     Ok(broken)
-}
-
-/// How fast the machines were that wrote these logs, where that is known.
-fn paces(files: &[PathBuf]) -> Vec<Pace> {
-    let files: BTreeSet<&PathBuf> = files.iter().collect();
-    files.into_iter().flat_map(|path| pace::noted(path)).collect()
-}
-
-/// What a log says was swept, if it is still there to be run again.
-fn swept(header: &Header, jobs: Jobs) -> Result<Swept, Failure> {
-    let scenario = load(&header.argument)?.with_simulator(header.sim);
-    if digest::of(&scenario.to_toml()) != header.scenario_digest {
-        return Err(Failure::input(format!(
-            "{}: it is not the scenario that was swept; --signatures runs its seeds again",
-            header.argument
-        )));
-    }
-    let system = header.system.parse().map_err(Failure::input)?;
-    let options = options(Some(header.check_steps));
-    Ok(Swept { scenario, argument: header.argument.clone(), system, options, jobs: jobs.count() })
 }
 
 fn replay(header: &Header, seed: u64) -> String {

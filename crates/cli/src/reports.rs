@@ -6,7 +6,6 @@ use super::sweep_summary::verdicts;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
 use crate::campaign::Summary;
-use crate::campaign::named;
 use clap::Args;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use schism::history::visible::visible;
@@ -18,6 +17,8 @@ use std::path::PathBuf;
 
 /// GitHub shows no more annotations of one step.
 const ANNOTATIONS: usize = 10;
+/// The most seeds that a row of the Markdown table lists.
+const LISTED_SEEDS: usize = 20;
 
 /// The forms that were asked for.
 #[derive(Args, Clone)]
@@ -84,13 +85,6 @@ fn junit(summary: &Summary, found: &Found) -> String {
         let kind = if trouble.class == Class::Harness { NonSuccessKind::Error } else { NonSuccessKind::Failure };
         let mut status = TestCaseStatus::non_success(kind);
         status.set_message(visible(&trouble.why)).set_description(trouble.replay.as_str());
-        if let Some(line) = found
-            .signatures
-            .iter()
-            .find(|line| !trouble.symptoms.is_empty() && line.seeds.binary_search(&trouble.seed).is_ok())
-        {
-            status.set_type(line.what.as_str());
-        }
         case(trouble.seed, status);
     }
     let mut report = Report::new("schism sweep");
@@ -98,40 +92,17 @@ fn junit(summary: &Summary, found: &Found) -> String {
     report.to_string().expect("the report is made of text")
 }
 
-/// What failed alike: the seeds of one signature, or else those that are described by the same words.
-pub struct Row<'a> {
-    /// What they have in common.
-    pub what: &'a str,
-    /// The seeds, in order.
-    pub seeds: Vec<u64>,
-    /// The command for the smallest.
-    pub replay: &'a str,
-    /// Whether it is a signature that they share.
-    pub is_signature: bool,
-}
-
-/// Everything that is not as expected, in rows.
-pub fn rows(found: &Found) -> Vec<Row<'_>> {
-    let mut rows: Vec<Row<'_>> = Vec::new();
-    for line in &found.signatures {
-        let replay = line.shrunk.as_ref().map(|shrunk| shrunk.replay.as_str());
-        let first = || found.troubles.iter().find(|trouble| trouble.seed == line.seeds[0]);
-        let replay = replay.or_else(|| first().map(|trouble| trouble.replay.as_str())).unwrap_or_default();
-        rows.push(Row { what: &line.what, seeds: line.seeds.clone(), replay, is_signature: true });
-    }
-    let is_grouped = |seed: u64| found.signatures.iter().any(|line| line.seeds.binary_search(&seed).is_ok());
-    let mut others: BTreeMap<&str, Vec<&Trouble>> = BTreeMap::new();
+/// Groups the unexpected seeds by the name of each check that failed, or else by their reason. Each group is in seed order.
+fn groups(found: &Found) -> BTreeMap<&str, Vec<&Trouble>> {
+    let mut groups: BTreeMap<&str, Vec<&Trouble>> = BTreeMap::new();
     for trouble in &found.troubles {
-        if trouble.symptoms.is_empty() || !is_grouped(trouble.seed) {
-            others.entry(&trouble.why).or_default().push(trouble);
+        let names = if trouble.checks.is_empty() { std::slice::from_ref(&trouble.why) } else { &trouble.checks };
+        for name in names {
+            groups.entry(name).or_default().push(trouble);
         }
     }
-    for (what, mut group) in others {
-        group.sort_by_key(|trouble| trouble.seed);
-        let seeds = group.iter().map(|trouble| trouble.seed).collect();
-        rows.push(Row { what, seeds, replay: &group[0].replay, is_signature: false });
-    }
-    rows
+    groups.values_mut().for_each(|group| group.sort_by_key(|trouble| trouble.seed));
+    groups
 }
 
 fn markdown(summary: &Summary, found: &Found) -> String {
@@ -154,8 +125,12 @@ fn markdown(summary: &Summary, found: &Found) -> String {
     if troubles > 0 {
         text.push_str("| what | seeds | the first, again |\n|---|---|---|\n");
     }
-    for Row { what, seeds, replay, .. } in rows(found) {
-        let _ = writeln!(text, "| {} | {} | `{}` |", cell(what), named(&seeds), cell(replay));
+    for (name, group) in groups(found) {
+        let mut seeds: Vec<String> = group.iter().take(LISTED_SEEDS).map(|trouble| trouble.seed.to_string()).collect();
+        if group.len() > LISTED_SEEDS {
+            seeds.push(format!("and {} more", group.len() - LISTED_SEEDS));
+        }
+        let _ = writeln!(text, "| {} | {} | `{}` |", cell(name), seeds.join(", "), cell(&group[0].replay));
     }
     text
 }
@@ -185,11 +160,11 @@ mod tests {
             why: why.into(),
             replay: format!("schism run every-fault --system raft --seed {seed}"),
             class,
-            symptoms: Vec::new(),
+            checks: if class == Class::Verdict { why.split(", ").map(String::from).collect() } else { Vec::new() },
         };
         let troubles = vec![
             trouble(7, "lost_write", Class::Verdict),
-            trouble(3, "lost_write", Class::Verdict),
+            trouble(3, "lost_write, split_brain", Class::Verdict),
             trouble(4, "harness: <a|b> 100 %\nat \u{1b}[1m", Class::Harness),
         ];
         (summary, Found { fine: vec![1, 2], troubles, ..Found::default() })
@@ -212,11 +187,12 @@ mod tests {
     }
 
     #[test]
-    fn markdown_groups_what_failed_alike() {
+    fn markdown_groups_seeds_by_check() {
         let (summary, found) = found();
         let text = markdown(&summary, &found);
         assert!(text.starts_with("## every-fault under raft: 5 seeds, **3 seeds not as expected**\n"), "{text}");
         assert!(text.contains("| lost_write | 3, 7 | `schism run every-fault --system raft --seed 3` |\n"), "{text}");
+        assert!(text.contains("| split_brain | 3 | "), "{text}");
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
         let clean = markdown(&summary, &Found::default());
         assert_eq!(

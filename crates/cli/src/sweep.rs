@@ -5,17 +5,13 @@ use super::extent::Extent;
 use super::findings::{Expect, Found, Trouble, recall, tell};
 use super::interrupt::Interrupt;
 use super::isolation::{Done, FILES, Isolation, NoRun, Place, Sample};
-use super::pace;
 use super::recordings::{self, FOLDER, build, program_name, quoted, run_command};
 use super::reports::Reports;
-use super::signatures::Swept;
 use super::sweep_log::SweepLog;
 use super::sweep_summary::print;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
-use super::whole::Whole;
 use super::{Jobs, ScenarioArgs, SimArg, Which};
-use crate::campaign::Pace;
 use crate::campaign::Summary;
 use crate::campaign::log::{Header, How, Log, NoOutcome};
 use clap::Args;
@@ -62,8 +58,6 @@ pub struct Sweep {
     pub resume: bool,
     #[command(flatten)]
     pub reports: Reports,
-    #[command(flatten)]
-    pub whole: Whole,
     /// Run each seed in a process of its own: slower, and nothing can leak from one seed into another.
     #[arg(long, conflicts_with = "in_process")]
     pub processes: bool,
@@ -102,17 +96,7 @@ impl Sweep {
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let scenario = self.subject.load()?;
         let system = self.which.or_that_of(&scenario)?;
-        let scenario = self.sim.apply(scenario, &[system])?;
-        Ok(self.of(&scenario, system, terminal)?.0)
-    }
-
-    /// The same, with a system; also returns which seeds are not as expected.
-    pub fn of(
-        &self,
-        scenario: &Scenario,
-        system: System,
-        terminal: &mut Terminal,
-    ) -> Result<(Exit, Vec<Trouble>), Failure> {
+        let scenario = &self.sim.apply(scenario, &[system])?;
         let seeds = self.extent.seeds()?;
         // One number: threads beyond the cores only make each seed slower.
         let jobs = self.jobs.count();
@@ -160,22 +144,16 @@ impl Sweep {
         }
         let why =
             if interrupt.is_asked() { Some("a signal".into()) } else { self.extent.end(started, booking.failures) };
-        booking.finish(started, (scenario, seeds), why, &|| interrupt.is_asked())
+        booking.finish(started, seeds, why)
     }
 
     /// The log, and what an earlier sweep has written to it.
     fn open_log(&self, header: &Header) -> Result<Option<(SweepLog, Log)>, Failure> {
         let Some(path) = &self.out else { return Ok(None) };
-        let is_new = !self.resume || !path.exists();
-        let opened = if self.resume {
-            SweepLog::resume(path, header)?
-        } else {
-            (SweepLog::create(path, header)?, Log::default())
-        };
-        if is_new {
-            pace::forget(path);
+        if self.resume {
+            return SweepLog::resume(path, header).map(Some);
         }
-        Ok(Some(opened))
+        Ok(Some((SweepLog::create(path, header)?, Log::default())))
     }
 
     fn isolation(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Result<Isolation, Failure> {
@@ -219,16 +197,6 @@ impl Sweep {
         }
     }
 
-    fn swept(&self, scenario: &Scenario, system: System) -> Swept {
-        Swept {
-            scenario: scenario.clone(),
-            argument: self.subject.scenario.clone(),
-            system,
-            options: self.subject.options(),
-            jobs: self.jobs.count(),
-        }
-    }
-
     fn command(&self, scenario: &Scenario, system: System, seed: u64) -> String {
         run_command(&quoted(&self.subject.scenario), system.name(), seed, scenario.simulator())
     }
@@ -254,40 +222,20 @@ impl Booking<'_> {
     }
 
     /// Prints the summary, and how to go on if the sweep was stopped before its last seed.
-    fn finish(
-        self,
-        started: Instant,
-        (scenario, seeds): (&Scenario, Seeds),
-        why: Option<String>,
-        is_interrupted: &dyn Fn() -> bool,
-    ) -> Result<(Exit, Vec<Trouble>), Failure> {
-        let Booking { sweep, system, terminal, mut summary, log, mut unwritten, mut found, .. } = self;
+    fn finish(self, started: Instant, seeds: Seeds, why: Option<String>) -> Result<Exit, Failure> {
+        let Booking { sweep, terminal, mut summary, log, mut unwritten, mut found, .. } = self;
         let asked = if sweep.extent.is_open() { summary.seeds } else { seeds.count() };
         summary.finish(started.elapsed(), asked);
         // Time or failures may have been up just as the last seed ended: that stopped nothing.
         let is_whole = !sweep.extent.is_open() && summary.not_run == 0;
         summary.stopped = why.filter(|_| !is_whole);
         found.set_aside_tolerated(&summary);
-        let pace = Pace {
-            shard: sweep.extent.part().map(|part| part.shard),
-            seeds: summary.seeds - summary.resumed,
-            wall_s: summary.wall_s,
-            jobs: summary.jobs,
-        };
         let is_complete = log.is_none_or(SweepLog::finish);
-        found.paces = match &sweep.out {
-            Some(path) => pace::note(path, &pace),
-            None => vec![pace],
-        };
-        let swept = || Ok(sweep.swept(scenario, system));
-        sweep.whole.group(swept, &mut found, is_interrupted, &mut unwritten, terminal)?;
         let resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
         print(&summary, resume.as_deref(), terminal)?;
         sweep.reports.write(&summary, &found, &mut unwritten, terminal)?;
-        sweep.whole.write(&summary, &found, &mut unwritten, terminal)?;
         let exit = unwritten.exit(sweep.expect.exit(&summary));
-        let exit = if is_complete || exit == Exit::Violation { exit } else { Exit::Harness };
-        Ok((exit, found.troubles))
+        Ok(if is_complete || exit == Exit::Violation { exit } else { Exit::Harness })
     }
 
     /// Adds one seed, in the order in which they end, and reports at once what is wrong with it.
@@ -316,7 +264,6 @@ impl Booking<'_> {
     /// Adds a seed that has an outcome.
     fn ran(&mut self, seed: u64, done: &Done, scenario: &Scenario) -> Result<(), Failure> {
         self.summary.add(&done.outcome);
-        self.found.coverage.add(&done.outcome);
         if let Some(log) = &mut self.log {
             log.add(seed, Ok(&done.line));
         }
@@ -327,12 +274,9 @@ impl Booking<'_> {
                 self.tell(Trouble::of_the_harness(seed, why.clone(), replay), scenario)?;
             }
         }
-        let (class, why) = match self.sweep.expect.complaint(&done.outcome, &self.summary) {
-            Some(complaint) => complaint,
-            None => {
-                self.found.fine.push(seed);
-                return Ok(());
-            }
+        let Some(trouble) = self.sweep.expect.trouble(&done.outcome, &self.summary) else {
+            self.found.fine.push(seed);
+            return Ok(());
         };
         let replay = match &done.recording {
             Some(text) if self.isolation.recorded.load(Ordering::Relaxed) < FILES => {
@@ -341,8 +285,7 @@ impl Booking<'_> {
             _ => None,
         };
         let replay = replay.unwrap_or_else(|| self.sweep.command(scenario, self.system, seed));
-        let symptoms = self.sweep.expect.symptoms(&done.outcome);
-        self.tell(Trouble { seed, why, replay, class, symptoms }, scenario)
+        self.tell(Trouble { replay, ..trouble }, scenario)
     }
 
     /// Records a violation and returns the command that replays it. It stays a violation if it cannot be recorded.

@@ -6,7 +6,6 @@ use crate::campaign::Summary;
 use schism::history::visible::visible;
 use schism::report::json;
 use schism::report::outcome::{faults, messages};
-use schism::sweep::rates::Power;
 use schism_viewer::style::{Style, Tone, count, hang, on};
 use serde::Serialize;
 
@@ -15,25 +14,17 @@ use serde::Serialize;
 struct Worth<'a> {
     #[serde(flatten)]
     summary: &'a Summary,
-    power: Option<&'a Power>,
     #[serde(skip_serializing_if = "Option::is_none")]
     resume: Option<&'a str>,
 }
 
 /// Prints the summary, and the command that goes on with the sweep.
 pub fn print(summary: &Summary, resume: Option<&str>, terminal: &mut Terminal) -> Result<(), Failure> {
-    let power = power(summary);
     if terminal.json {
-        return terminal.line(&json::line("sweep", Worth { summary, power: power.as_ref(), resume }));
+        return terminal.line(&json::line("sweep", Worth { summary, resume }));
     }
-    terminal.print(&text(summary, power.as_ref(), terminal.style))?;
+    terminal.print(&text(summary, terminal.style))?;
     resume.map_or(Ok(()), |command| terminal.line(&format!("go on with: {command}")))
-}
-
-/// What a sweep is worth in which nothing failed.
-pub fn power(summary: &Summary) -> Option<Power> {
-    let is_clean = summary.violations + summary.faults_of_the_harness() == 0;
-    if is_clean { Power::of(&summary.scenario, summary.seeds - summary.inconclusive) } else { None }
 }
 
 /// A line for each kind of result: safety, liveness and availability are separate properties.
@@ -70,7 +61,7 @@ pub fn verdicts(summary: &Summary) -> Vec<(String, Tone)> {
     lines
 }
 
-fn text(summary: &Summary, power: Option<&Power>, style: Style) -> String {
+fn text(summary: &Summary, style: Style) -> String {
     let seeds = count(summary.seeds, "seed");
     let mut lines = vec![format!("{} under {}, {seeds}{}", summary.scenario, summary.system, on(summary.sim))];
     lines.extend(verdicts(summary).iter().map(|(line, tone)| style.paint(*tone, &hang("  ", line, 4))));
@@ -124,11 +115,8 @@ fn text(summary: &Summary, power: Option<&Power>, style: Style) -> String {
         let compared = count(summary.compared, "seed");
         figure("sample", format!("{compared} alone in a process and after others in one: the same digests"));
     }
-    if let Some(power) = power {
-        figure("power", power.sentence());
-    }
     if summary.seeds == 0 {
-        figure("power", "no seed ran, which proves nothing".into());
+        figure("result", "no seed ran, which proves nothing".into());
     }
     // Read from a file: how long it took is not known.
     if summary.wall_s > 0.0 {

@@ -3,7 +3,7 @@
 //! * `cli` (feature `cli`): the commands that this crate adds.
 //! * [`museum`]: bugs of published engines that nobody planted.
 //! * `bugs` (feature `cli`): which planted bugs the testbed finds, and how fast.
-//! * [`hunt`]: a guided search for failing schedules, and every single fault of a small run.
+//! * [`hunt`]: a guided search for failing schedules.
 //! * [`table`]: systems times scenarios.
 //! * [`systems`]: the same store on other engines, and with planted bugs.
 

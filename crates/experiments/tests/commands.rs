@@ -35,8 +35,6 @@ fn every_line_has_its_promised_fields_and_the_summary_is_last() {
     let hunted = kinds("hunt hunted.toml --system dual-primary --runs 16 --every 8 --jobs 1 --format json");
     assert_eq!(hunted[hunted.len() - 3..], ["reached", "reached", "hunt"]);
     assert_eq!(hunted[0], "found", "it shows in most runs");
-    let small = "small.toml --system acknowledged-before-backup --operations 4 --until-failure --format json";
-    assert_eq!(kinds(&format!("hunt --exhaustive {small}")), ["broken", "exhaust"]);
     assert_eq!(kinds("museum list --format json").pop().unwrap(), "museum");
 }
 
@@ -101,12 +99,7 @@ fn a_table_that_cannot_be_made_says_why() {
 fn what_cannot_be_searched_is_a_mistake_of_the_arguments() {
     let folder = Folder::new();
     folder.write("recorded.toml", include_str!("../../../sims/regressions/two-sites-cut-dual-primary-1.toml"));
-    for arguments in [
-        "hunt recorded.toml --runs 1",
-        "hunt every-fault --runs 0",
-        "hunt --exhaustive small.toml --nodes 1",
-        "hunt --exhaustive",
-    ] {
+    for arguments in ["hunt recorded.toml --runs 1", "hunt every-fault --runs 0"] {
         assert_eq!(folder.run(arguments).code, 64, "{arguments}");
     }
 }

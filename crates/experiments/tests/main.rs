@@ -2,7 +2,6 @@
 
 mod commands;
 mod databases;
-mod groups;
 mod museum;
 mod planted;
 mod runs;

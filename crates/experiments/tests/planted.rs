@@ -8,7 +8,7 @@ use schism::rng::seeds::Seeds;
 use schism::run::System;
 use schism::run::{Options, Verdict, run};
 use schism::scenario::{Scenario, load};
-use schism::sweep::rates::{Power, Rates, SCENARIO};
+use schism_experiments::bugs::SCENARIO;
 use schism_experiments::systems::planted::Bug;
 
 #[test]
@@ -183,20 +183,6 @@ fn nodes_that_forget_their_votes_violate_election_safety() {
         assert!(forgetful.contains(&"election_safety".to_string()), "seed {seed}: {forgetful:?}");
         assert!(checks(System::RAFT).is_empty(), "seed {seed}: the same kills with intact disks");
     }
-}
-
-/// What a clean sweep is worth is said with these.
-#[test]
-fn the_rates_were_measured_with_this_scenario_and_these_bugs() {
-    let rates = Rates::measured().expect("run `cargo experiments bugs --hunt --write`: the scenario has changed");
-    let names: Vec<&str> = rates.bugs.iter().map(|rate| rate.bug.as_str()).collect();
-    assert_eq!(names, Bug::tuned().map(Bug::name).collect::<Vec<_>>());
-    let untuned =
-        Rates::untuned().expect("run `cargo experiments bugs --untuned --hunt --write`: the scenario has changed");
-    let names: Vec<&str> = untuned.bugs.iter().map(|rate| rate.bug.as_str()).collect();
-    assert_eq!(names, Bug::UNTUNED.iter().map(|bug| bug.name()).collect::<Vec<_>>());
-    let power = Power::of(SCENARIO, 1000).unwrap();
-    assert!(power.rarest.is_some() && power.sentence().contains("on which nemesis and checks were tuned"));
 }
 
 /// The page says of each bug what the list says, and has the measurements between.

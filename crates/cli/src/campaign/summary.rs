@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// `release` if the cargo profile of this build inherits from release, else `debug`.
-pub const PROFILE: &str = env!("SCHISM_PROFILE");
+const PROFILE: &str = env!("SCHISM_PROFILE");
 
 /// Totals over the seeds of a sweep. Field names are those of the JSON summary.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -89,7 +89,7 @@ pub struct Summary {
     pub nodes: usize,
     /// Nodes and client hosts.
     pub hosts: usize,
-    /// The profile of the build: [`PROFILE`].
+    /// The profile of the build: `release` or `debug`.
     pub profile: &'static str,
     /// The distribution of each figure over the seeds: a total hides that a fault never happened in most runs.
     pub per_seed: BTreeMap<&'static str, Spread>,
@@ -215,29 +215,12 @@ impl Summary {
 
     /// Adds a seed that has no outcome.
     pub fn add_none(&mut self, how: How) {
+        self.seeds += 1;
         match how {
-            How::Refused => self.add_panic(),
-            How::Died => self.add_death(),
-            How::Hung => self.add_hang(),
+            How::Refused => self.panics += 1,
+            How::Died => self.deaths += 1,
+            How::Hung => self.hangs += 1,
         }
-    }
-
-    /// Adds a seed that yielded no run because the harness panicked or refused.
-    pub fn add_panic(&mut self) {
-        self.seeds += 1;
-        self.panics += 1;
-    }
-
-    /// Adds a seed that hung.
-    pub fn add_hang(&mut self) {
-        self.seeds += 1;
-        self.hangs += 1;
-    }
-
-    /// Adds a seed that crashed its process.
-    pub fn add_death(&mut self) {
-        self.seeds += 1;
-        self.deaths += 1;
     }
 
     /// Adds whether the same seed gave the same in another process.
@@ -299,9 +282,9 @@ mod tests {
         let mut fine = sample::run(&scenario, "raft", 3).outcome;
         fine.liveness = Liveness::Failed;
         summary.add(&fine);
-        summary.add_panic();
-        summary.add_hang();
-        summary.add_death();
+        summary.add_none(How::Refused);
+        summary.add_none(How::Hung);
+        summary.add_none(How::Died);
         summary.add_compared(2, true);
         summary.add_compared(1, false);
         summary.finish(Duration::from_secs(2), 9);
@@ -320,7 +303,7 @@ mod tests {
         let mut summary = Summary::new("split-brain", "raft", 2);
         let outcome = sample::run(&sample::scenario(), "raft", 3).outcome;
         summary.add(&outcome);
-        summary.add_hang();
+        summary.add_none(How::Hung);
         summary.resume();
         summary.add(&outcome);
         summary.finish(Duration::from_secs(1), 3);

@@ -1,6 +1,5 @@
 //! The command as its users run it: exit codes, JSON lines, recorded files.
 
-mod campaigns;
 mod check;
 mod contract;
 mod determinism;

@@ -409,3 +409,15 @@ fn a_full_disk_is_said_with_its_path() {
         assert_eq!(status.code(), Some(code));
     }
 }
+
+#[test]
+fn a_sweep_that_ran_all_its_seeds_was_stopped_by_nothing() {
+    let folder = Folder::new();
+    for end in ["--for 1ms", "--until-failure"] {
+        let ran = folder.run(&format!("sweep small.toml --system dual-primary --seeds 1 --out log.jsonl {end}"));
+        // Time may be up before the only seed begins; then it did not run.
+        let is_whole = ran.out.contains("small under dual-primary, 1 seed on");
+        assert_ne!(ran.out.contains("\n  stopped    "), is_whole, "{end}: {}", ran.out);
+        assert_ne!(ran.out.contains("go on with"), is_whole, "{end}: {}", ran.out);
+    }
+}

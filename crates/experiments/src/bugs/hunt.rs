@@ -167,8 +167,7 @@ mod tests {
     /// One bug that every seed shows, and the budget of a hunt that finds nothing.
     #[test]
     fn a_plain_bug_is_found_at_once_and_a_hunt_ends_with_its_budget() {
-        let mut scenario =
-            schism::scenario::load(schism::sweep::rates::SCENARIO).expect("it is embedded").prefer_fast();
+        let mut scenario = schism::scenario::load(crate::bugs::SCENARIO).expect("it is embedded").prefer_fast();
         scenario.workload.operations = 300;
         let pool = Pool { jobs: 1, watchdog: Duration::from_secs(600) };
         let terms = Terms { starts: 2, budget: 6, pool };

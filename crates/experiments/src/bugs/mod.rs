@@ -9,7 +9,9 @@ pub mod table;
 use crate::systems::planted::Bug;
 use hunt::Hunted;
 use schism::shrink::Size;
-use schism::sweep::rates::{Rate, Rates};
+
+/// The scenario in which all planted bugs are hunted.
+pub const SCENARIO: &str = "every-fault";
 
 /// What is known of one bug after a hunt.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,16 +47,6 @@ pub struct Census {
 }
 
 impl Census {
-    /// How often each bug was found.
-    pub fn rates(&self) -> Rates {
-        let rate = |entry: &Entry| Rate {
-            bug: entry.bug.name().to_owned(),
-            found: entry.hunted.detections(),
-            seeds: entry.hunted.seeds(),
-        };
-        Rates::new(self.entries.iter().map(rate).collect())
-    }
-
     /// How many bugs were found.
     pub fn found(&self) -> usize {
         self.entries.iter().filter(|entry| entry.hunted.is_found()).count()

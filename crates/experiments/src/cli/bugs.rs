@@ -1,7 +1,7 @@
 //! `schism bugs`: the planted bugs, and how many seeds it takes to find each.
 
 use crate::bugs::hunt::{Terms, hunt};
-use crate::bugs::{Census, Clean, Entry, table};
+use crate::bugs::{Census, Clean, Entry, SCENARIO, table};
 use crate::systems::planted::Bug;
 use clap::Args;
 use schism::check::CheckName;
@@ -12,7 +12,6 @@ use schism::run::System;
 use schism::run::{Options, Verdict, run};
 use schism::scenario::{self, Scenario};
 use schism::shrink::{Limits, RunOracle, Size, shrink};
-use schism::sweep::rates::SCENARIO;
 use schism::sweep::{Fate, Pool, sweep};
 use schism_cli::Terminal;
 use schism_cli::{Exit, Failure};
@@ -22,10 +21,8 @@ use serde::Serialize;
 use std::path::Path;
 use std::time::Duration;
 
-/// Files that `--write` writes, in a checkout.
+/// The file that `--write` writes, in a checkout.
 const PAGE: &str = "docs/BUGS.md";
-const RATES: &str = "src/sweep/rates.json";
-const UNTUNED: &str = "src/sweep/untuned.json";
 /// Simulated seconds that shrinking one failure may spend.
 const SHRINK_BUDGET_S: u64 = 3000;
 
@@ -55,8 +52,8 @@ pub struct Bugs {
     /// Wall-clock seconds after which a seed counts as hung.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
     watchdog: u64,
-    /// Write docs/BUGS.md and the measured rates of the checkout in the working directory.
-    #[arg(long, conflicts_with = "names", requires = "hunt")]
+    /// Write docs/BUGS.md of the checkout in the working directory.
+    #[arg(long, conflicts_with_all = ["names", "untuned"], requires = "hunt")]
     write: bool,
 }
 
@@ -103,14 +100,8 @@ impl Bugs {
         if !self.hunt {
             return list(&bugs, terminal);
         }
-        let places = [PAGE, RATES].map(Path::new);
-        if let Some(missing) =
-            places.iter().filter(|_| self.write).find(|path| path.parent().is_none_or(|dir| !dir.is_dir()))
-        {
-            return Err(Failure::Usage(format!(
-                "--write writes {} of a checkout, and here is none",
-                missing.display()
-            )));
+        if self.write && !Path::new(PAGE).is_file() {
+            return Err(Failure::Usage(format!("--write updates {PAGE}: run it at the top of a checkout")));
         }
         let scenario = scenario::load(SCENARIO).map_err(Failure::from)?.prefer_fast();
         let pool = Pool { jobs: self.jobs.count(), watchdog: Duration::from_secs(self.watchdog) };
@@ -141,26 +132,16 @@ impl Bugs {
             terminal.line(&terminal.style.plain_text(&table::summary(&census)))?;
         }
         if self.write {
-            self.write(&census)?;
+            let Bugs { starts, budget, clean, .. } = self;
+            let command =
+                format!("cargo experiments bugs --hunt --starts {starts} --budget {budget} --clean {clean} --write");
+            write_whole(Path::new(PAGE), table::markdown(&census, &command))?;
         }
         Ok(match (census.clean.false_alarms, census.found() == census.entries.len()) {
             (1.., _) => Exit::Violation,
             (0, false) => Exit::Inconclusive,
             (0, true) => Exit::Expected,
         })
-    }
-
-    fn write(&self, census: &Census) -> Result<(), Failure> {
-        let rates = serde_json::to_string_pretty(&census.rates()).expect("rates are plain data") + "\n";
-        if self.untuned {
-            return Ok(write_whole(Path::new(UNTUNED), rates)?);
-        }
-        let command = format!(
-            "cargo experiments bugs --hunt --starts {} --budget {} --clean {} --write",
-            self.starts, self.budget, self.clean
-        );
-        write_whole(Path::new(PAGE), table::markdown(census, &command))?;
-        Ok(write_whole(Path::new(RATES), rates)?)
     }
 
     fn clean(&self, scenario: &Scenario, pool: &Pool, terminal: &Terminal) -> Clean {

@@ -1,6 +1,5 @@
 //! `schism hunt`: a search for failing schedules, guided by what runs reach.
 
-use super::exhaust::{Exhaustive, Trial};
 use crate::hunt::{Find, Mishap, News, Progress, Search, Terms, scenarios_for};
 use clap::Args;
 use schism::report::file::write_whole;
@@ -59,8 +58,6 @@ pub struct Hunt {
     /// Wall-clock seconds after which a run is run again, alone and with four times as many; then it counts as hung.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
     watchdog: u64,
-    #[command(flatten)]
-    small: Exhaustive,
 }
 
 #[derive(Serialize)]
@@ -104,15 +101,13 @@ struct Summary<'a> {
 impl Hunt {
     /// Searches, writes what fails, prints what was reached.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        if self.small.exhaustive {
-            return self.exhaust(terminal);
-        }
         let (scenarios, system) = self.subject()?;
         let name = title(&scenarios);
         let (seed, options) = (self.seed.seed, options(self.check_steps));
         let terms = Terms { scenarios, system, seed, options, random: self.random };
         let mut search = Search::new(terms).map_err(|error| Failure::Usage(error.to_string()))?;
-        let (jobs, pool) = (self.jobs.count(), self.pool());
+        let jobs = self.jobs.count();
+        let pool = Pool { jobs, watchdog: Duration::from_secs(self.watchdog) };
         let interrupt = Interrupt::listen()?;
         let started = Instant::now();
         let time = self.time.or(self.runs.is_none().then_some(USUAL));
@@ -166,27 +161,6 @@ impl Hunt {
             terminal,
         )?;
         Ok(exit(progress))
-    }
-
-    /// Tries every single fault of one scenario.
-    fn exhaust(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let [argument] = &self.scenarios[..] else {
-            return Err(Failure::Usage("--exhaustive takes one scenario".into()));
-        };
-        let scenario = load(argument)?.prefer_fast();
-        let trial = Trial {
-            system: self.which.or_that_of(&scenario)?,
-            seed: self.seed.or_that_of(&scenario),
-            scenario: (scenario, argument),
-            options: options(self.check_steps),
-            pool: self.pool(),
-            until_failure: self.until_failure,
-        };
-        self.small.run(trial, terminal)
-    }
-
-    fn pool(&self) -> Pool {
-        Pool { jobs: self.jobs.count(), watchdog: Duration::from_secs(self.watchdog) }
     }
 
     /// What to start from, and the system.

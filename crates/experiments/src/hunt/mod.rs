@@ -9,10 +9,8 @@
 //!
 //! * [`coverage`]: what counts as reached. `starts`: scenarios that take turns.
 //! * [`mutate`]: how schedules are changed. `sequences`: faults that lead somewhere. `immunity`: those that cannot act.
-//! * [`exhaust`]: not a search at all: every single fault at every instant of one small run.
 
 pub mod coverage;
-pub mod exhaust;
 mod immunity;
 pub mod mutate;
 mod sequences;
