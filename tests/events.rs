@@ -1,16 +1,20 @@
 //! Trace events as text.
 
 use schism::kv::Key;
-use schism::kv::Tag;
-use schism::report::sample;
 use schism::trace::*;
 use schism::trace::{LogPosition, MessageId, MessageKind, Role, Scope, What};
-use schism_viewer::columns::variant;
 use schism_viewer::event::*;
+
+/// 200 events among five nodes and two client hosts.
+fn trace() -> Trace {
+    let names = ["world", "n1", "n2", "n3", "n4", "n5", "west.clients", "east.clients"].map(String::from).to_vec();
+    let events = (0..200).map(|seq| Event { t_ns: seq.into(), host: HostId(1), seq, what: What::Start }).collect();
+    Trace { names, nodes: 5, events, ..Trace::default() }
+}
 
 #[test]
 fn the_first_diverging_event_is_named() {
-    let one = sample::run(&sample::scenario(), "raft", 7).trace;
+    let one = trace();
     assert_eq!(divergence(&one, &one.clone()), None);
     let mut other = one.clone();
     other.events[5].what = What::Truncate { from: 9 };
@@ -27,7 +31,7 @@ fn the_first_diverging_event_is_named() {
 
 #[test]
 fn an_event_is_told_with_what_the_trace_knows() {
-    let trace = sample::run(&sample::scenario(), "raft", 7).trace;
+    let trace = trace();
     let told = |what| event(&trace, &Event { t_ns: 4_210_123_456, host: HostId(2), seq: 0, what });
     let (at, tag) = (LogPosition { term: 3, leader: HostId(1), index: 118 }, Tag { session: 3, sequence: 7 });
     let message = MessageId { host: HostId(2), number: 17 };

@@ -84,14 +84,6 @@ fn each_single_error_of_a_disk_strikes_at_its_own_operation() {
     assert_eq!([&[5][..], &[100], &[5, 100], &[100, 5]].map(stops), [1, 1, 2, 2]);
 }
 
-/// The rows and the list of kinds that take roles are made from `crates/sim/src/fault/kinds/`.
-#[test]
-fn the_page_has_the_table_that_the_command_writes() {
-    let page = include_str!("../docs/FAULTS.md");
-    let made = schism::report::faults::written(page).unwrap();
-    assert_eq!(page, made, "write it anew: cargo run -- list --faults --markdown docs/FAULTS.md");
-}
-
 #[test]
 fn the_page_says_what_the_nemesis_draws_from() {
     let page = include_str!("../docs/FAULTS.md");

@@ -1,12 +1,10 @@
-//! Runs as files and text: recordings, JSON lines, the HTML page, and the summary of one run.
+//! Runs as files: recordings, JSON lines and the HTML page.
 
 pub mod evidence;
-pub mod faults;
 pub mod file;
 pub mod json;
 pub mod lives;
-pub mod outcome;
 pub mod page;
 pub mod recording;
-#[doc(hidden)]
-pub mod sample;
+#[cfg(test)]
+pub(crate) mod sample;

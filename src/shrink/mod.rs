@@ -78,7 +78,7 @@ pub struct Shrunk {
 }
 
 /// What would happen without one thing.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct Necessity {
     /// The fault or act in words.
     pub what: String,

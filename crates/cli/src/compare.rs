@@ -6,9 +6,8 @@ use super::terminal::Terminal;
 use super::unwritten::Unwritten;
 use super::warn::warn;
 use super::{OneSeed, ScenarioArgs, SimArg, parse_system, program_of, ready};
-use crate::report::comparison;
+use crate::report::comparison::ComparisonReport;
 use clap::Args;
-use schism::report::json;
 use schism::report::page::page;
 use schism::run::System;
 use schism::run::{Comparison, Simulator, compare};
@@ -54,13 +53,7 @@ impl Compare {
         if let Some(folder) = &self.out {
             unwritten.attempt(self.write(&compared, folder), "name another folder with --out")?;
         }
-        if terminal.json {
-            for line in json::comparison(&compared) {
-                terminal.line(&line)?;
-            }
-        } else {
-            terminal.print(&comparison::comparison(&compared, self.verbose, terminal.style))?;
-        }
+        terminal.report(&ComparisonReport { comparison: &compared, verbose: self.verbose })?;
         if let Some(path) = &self.html {
             let command = format!("{} {}", recordings::program_name(), self.again(seed, scenario.simulator()));
             let page = page(&compared.runs, Some(&compared), &command);

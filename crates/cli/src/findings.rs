@@ -1,14 +1,12 @@
 //! What a sweep expects of its seeds, and which are not as expected.
 
-use super::exit::{Exit, Failure};
-use super::terminal::Terminal;
+use super::exit::Exit;
 use crate::campaign::Summary;
 use crate::campaign::log::{Entry, Log};
+use crate::report::{Report, Text};
 use clap::ValueEnum;
 use schism::check::CheckName;
-use schism::report::json;
 use schism::run::{Outcome, Verdict};
-use schism_viewer::style::{WIDTH, wrap};
 use serde::Serialize;
 
 /// What a sweep expects.
@@ -118,13 +116,13 @@ impl Expect {
     }
 }
 
-/// Prints what is wrong with a seed.
-pub fn tell(trouble: &Trouble, terminal: &mut Terminal) -> Result<(), Failure> {
-    if terminal.json {
-        return terminal.line(&json::line("failure", trouble));
+impl Report for Trouble {
+    const KIND: &str = "failure";
+
+    fn describe(&self, text: &mut Text) {
+        text.paragraph(None, format!("seed {}: {}", self.seed, self.why));
+        text.line(format!("  {}", self.replay));
     }
-    let text = format!("seed {}: {}", trouble.seed, trouble.why);
-    terminal.line(&terminal.style.plain_text(&format!("{}\n  {}", wrap(&text, WIDTH, 2), trouble.replay)))
 }
 
 /// Adds what a log says to a summary, and returns which seeds are not as expected; `replay` gives the command that runs one.
@@ -157,12 +155,11 @@ pub fn recall(log: &Log, expect: Expect, summary: &mut Summary, replay: &dyn Fn(
 mod tests {
     use super::*;
     use schism::check::Violation;
-    use schism::report::sample;
     use schism::scenario::Tolerance;
 
     /// The exit code of a sweep of `seeds` seeds, of which the first violate these checks; `None` is an inconclusive seed.
     fn exit(tolerated_percent: u64, seeds: u64, first: &[Option<CheckName>]) -> Exit {
-        let pass = sample::run(&sample::scenario(), "raft", 7).outcome;
+        let pass = crate::fixture::outcome(7);
         let mut summary = Summary::new("chaos", "raft", 1);
         let (unavailable_percent, inconclusive_percent) = (tolerated_percent, tolerated_percent);
         summary.tolerate = Some(Tolerance { unavailable_percent, inconclusive_percent, because: "Known.".into() });

@@ -38,13 +38,14 @@ compile_error!(
 mod campaign;
 mod check;
 mod compare;
-mod compared;
 mod determinism;
 mod elsewhere;
 mod exit;
 mod export;
 mod extent;
 mod findings;
+#[cfg(test)]
+mod fixture;
 mod histories;
 pub mod interrupt;
 mod isolation;
@@ -52,7 +53,6 @@ mod judged;
 mod list;
 mod merge;
 mod modelled;
-mod named;
 mod one_seed;
 pub mod recordings;
 mod replay;
@@ -62,10 +62,8 @@ mod reports;
 mod run;
 mod show;
 mod shrink;
-mod shrunk;
 mod sweep;
 mod sweep_log;
-mod sweep_summary;
 mod terminal;
 pub mod unwritten;
 pub mod warn;
@@ -84,7 +82,6 @@ use std::process::ExitCode;
 pub use compare::exit as comparison_exit;
 pub use elsewhere::Elsewhere;
 pub use exit::{Exit, Failure};
-pub use named::load;
 pub use one_seed::OneSeed;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]
@@ -188,6 +185,14 @@ impl ScenarioArgs {
     pub fn options(&self) -> Options {
         options(self.check_steps)
     }
+}
+
+/// Loads a scenario by name or path. It may only name systems that exist.
+///
+/// # Errors
+/// When there is no such scenario, or the file is not one.
+pub fn load(name_or_path: &str) -> Result<Scenario, Failure> {
+    Ok(schism::scenario::load_for(name_or_path, Some(&System::names()))?)
 }
 
 /// The options of a run with this budget of the search checker, or the default one.

@@ -1,16 +1,17 @@
 //! `schism list`: the scenarios, the story of one, or the kinds of fault.
 
 use super::exit::{Exit, Failure};
-use super::named::load;
+use super::load;
 use super::terminal::Terminal;
+use crate::report::{Report, Text, faults};
 use clap::Args;
 use schism::fault::kinds::FaultKind;
-use schism::report::faults;
 use schism::report::file::write_whole;
-use schism::report::json;
-use schism::scenario::{self, Safety, Scenario};
-use schism_viewer::style::{Tone, WIDTH, hang, wrap};
+use schism::scenario::{self, Expectation, Safety, Site};
+use schism_viewer::Program;
+use schism_viewer::style::Tone;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Arguments of `schism list`.
@@ -26,91 +27,99 @@ pub struct List {
     markdown: Option<PathBuf>,
 }
 
-#[derive(Serialize)]
-struct Kinds {
-    kinds: usize,
-}
-
-#[derive(Serialize)]
-struct Summary {
-    scenarios: usize,
-}
-
 impl List {
     /// Prints the list.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        if self.faults {
-            return self.faults(terminal);
-        }
-        let scenarios = match &self.scenario {
-            Some(name) => vec![load(name)?],
-            None => scenario::catalogue(),
-        };
-        if terminal.json {
-            for scenario in &scenarios {
-                terminal.line(&json::scenario(scenario))?;
-            }
-            terminal.line(&json::line("list", Summary { scenarios: scenarios.len() }))?;
-            return Ok(Exit::Expected);
-        }
-        if self.scenario.is_some() {
-            for scenario in &scenarios {
-                story(scenario, terminal)?;
-            }
-            return Ok(Exit::Expected);
-        }
-        let width = scenarios.iter().map(|scenario| scenario.name.len()).max().unwrap_or(0) + 2;
-        for scenario in &scenarios {
-            let text = hang(&format!("{:width$}", scenario.name), &scenario.title, width);
-            terminal.line(&terminal.style.plain_text(&text))?;
-        }
-        terminal.line("\nschism list NAME tells the story, schism compare NAME shows it.")?;
-        terminal.line("cargo classroom lesson list names stories of other failures.")?;
-        Ok(Exit::Expected)
-    }
-
-    fn faults(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         if let Some(file) = &self.markdown {
-            let refused = |why: String| Failure::input(format!("{}: {why}", file.display()));
-            let document = std::fs::read_to_string(file).map_err(|error| refused(error.to_string()))?;
-            write_whole(file, faults::written(&document).map_err(refused)?)?;
+            let refused = |why: &dyn std::fmt::Display| Failure::input(format!("{}: {why}", file.display()));
+            let document = std::fs::read_to_string(file).map_err(|error| refused(&error))?;
+            write_whole(file, faults::written(&document).map_err(|error| refused(&error))?)?;
         }
-        if !terminal.json {
-            terminal.print(&faults::text(terminal.style))?;
+        if self.faults {
+            FaultKind::catalogue().iter().try_for_each(|kind| terminal.report(kind))?;
+            terminal.report(&FaultsFooter { kinds: FaultKind::NAMES.len() })?;
             return Ok(Exit::Expected);
         }
-        for kind in FaultKind::catalogue() {
-            terminal.line(&json::line("fault_kind", kind))?;
+        let (scenarios, is_list) = match &self.scenario {
+            Some(name) => (vec![load(name)?], false),
+            None => (scenario::catalogue(), true),
+        };
+        let column = scenarios.iter().map(|scenario| scenario.name.len() + 2).max().filter(|_| is_list);
+        for scenario::Scenario { name, title, story, sites, timing, workload, expect, .. } in &scenarios {
+            let (duration_ms, operations) = (timing.duration_ms, workload.operations);
+            terminal.report(&ScenarioEntry { name, title, story, sites, duration_ms, operations, expect, column })?;
         }
-        terminal.line(&json::line("faults", Kinds { kinds: FaultKind::NAMES.len() }))?;
+        if is_list || terminal.json {
+            terminal.report(&ListFooter { scenarios: scenarios.len() })?;
+        }
         Ok(Exit::Expected)
     }
 }
 
-fn story(scenario: &Scenario, terminal: &mut Terminal) -> Result<(), Failure> {
-    let style = terminal.style;
-    let mut text = format!("{}\n", style.paint(Tone::Strong, &format!("{}: {}", scenario.name, scenario.title)));
-    let sites: Vec<String> = scenario
-        .sites
-        .iter()
-        .map(|site| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients))
-        .collect();
-    text.push_str(&format!("{}\n", wrap(&format!("Sites: {}.", sites.join(", ")), WIDTH, 2)));
-    for paragraph in scenario.story.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty()) {
-        text.push_str(&format!("\n{}\n", wrap(paragraph, WIDTH, 0)));
+#[derive(Serialize)]
+struct FaultsFooter {
+    kinds: usize,
+}
+
+impl Report for FaultsFooter {
+    const KIND: &str = "faults";
+
+    fn describe(&self, text: &mut Text) {
+        text.prose("docs/FAULTS.md in the repository says more, and what the nemesis makes of them.");
     }
-    for (system, expected) in &scenario.expect {
-        let safety = match expected.safety {
-            Safety::Holds => "stays safe",
-            Safety::SplitBrain => "shows a certified split-brain",
-            Safety::Violated => "violates safety",
-            Safety::MayBreak => "may violate safety",
-        };
-        let unserved = if expected.strands_majority { " and leaves a connected majority unserved" } else { "" };
-        let because = expected.because.trim();
-        let known =
-            expected.tolerate.as_ref().map_or(String::new(), |known| format!(" Known limitation: {}", known.because));
-        text.push_str(&format!("\n{}\n", wrap(&format!("{system} {safety}{unserved}. {because}{known}"), WIDTH, 2)));
+}
+
+#[derive(Serialize)]
+struct ListFooter {
+    scenarios: usize,
+}
+
+impl Report for ListFooter {
+    const KIND: &str = "list";
+
+    fn describe(&self, text: &mut Text) {
+        let program = Program::current();
+        text.prose(&format!("`{program} list NAME` tells the story, `{program} compare NAME` shows it."));
+        text.entry(None, "", format!("Stories of other failures: {}.", Program::CLASSROOM.suggest("lesson list")), 0);
     }
-    terminal.print(&style.plain_text(&text))
+}
+
+#[derive(Serialize)]
+struct ScenarioEntry<'a> {
+    name: &'a str,
+    title: &'a str,
+    story: &'a str,
+    sites: &'a [Site],
+    duration_ms: u64,
+    operations: u32,
+    expect: &'a BTreeMap<String, Expectation>,
+    /// The column of the title in a list; `None` for the whole story.
+    #[serde(skip)]
+    column: Option<usize>,
+}
+
+impl Report for ScenarioEntry<'_> {
+    const KIND: &'static str = "scenario";
+
+    fn describe(&self, text: &mut Text) {
+        if let Some(column) = self.column {
+            return text.row(column, self.name, self.title);
+        }
+        text.paragraph(Tone::Strong, format!("{}: {}", self.name, self.title));
+        let site = |site: &Site| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients);
+        text.paragraph(None, format!("Sites: {}.", self.sites.iter().map(site).collect::<Vec<_>>().join(", ")));
+        text.prose(self.story);
+        for (system, Expectation { safety, strands_majority, because, tolerate, .. }) in self.expect {
+            let safety = match safety {
+                Safety::Holds => "stays safe",
+                Safety::SplitBrain => "shows a certified split-brain",
+                Safety::Violated => "violates safety",
+                Safety::MayBreak => "may violate safety",
+            };
+            let unserved = if *strands_majority { " and leaves a connected majority unserved" } else { "" };
+            let known = tolerate.as_ref().map_or(String::new(), |known| format!("Known limitation: {}", known.because));
+            text.line("");
+            text.paragraph(None, format!("{system} {safety}{unserved}. {because} {known}"));
+        }
+    }
 }

@@ -1,11 +1,10 @@
 //! `schism sweep merge`: what the logs of a sweep say, of one that was killed or of one that several machines shared.
 
 use super::exit::{Exit, Failure};
-use super::findings::{Expect, recall, tell};
+use super::findings::{Expect, recall};
 use super::recordings::{quoted, run_command};
 use super::reports::Reports;
 use super::sweep::Sweep;
-use super::sweep_summary::print;
 use super::terminal::Terminal;
 use super::unwritten::Unwritten;
 use super::warn::warn;
@@ -122,17 +121,17 @@ impl MergeLogs {
         let mut troubles = found.troubles.iter().peekable();
         for (seed, entry) in &log.entries {
             if let (Entry::Outcome(outcome), true) = (entry, terminal.json) {
-                terminal.line(&json::outcome(outcome))?;
+                terminal.report(&**outcome)?;
             }
             if let Some(trouble) = troubles.next_if(|trouble| trouble.seed == *seed) {
-                tell(trouble, terminal)?;
+                terminal.report(trouble)?;
             }
         }
-        troubles.try_for_each(|trouble| tell(trouble, terminal))?;
+        troubles.try_for_each(|trouble| terminal.report(trouble))?;
         summary.finish(Duration::ZERO, summary.seeds + missing);
         found.set_aside_tolerated(&summary);
         let mut unwritten = Unwritten::default();
-        print(&summary, None, terminal)?;
+        terminal.report(&summary)?;
         self.reports.write(&summary, &found, &mut unwritten, terminal)?;
         Ok(unwritten.exit(self.expect.exit(&summary)))
     }

@@ -5,6 +5,7 @@ use super::terminal::Terminal;
 use schism::report::recording::{self, RecordedTrace};
 use schism::rng;
 use schism::run::{Run, Simulator};
+use schism::scenario::{Explicit, Scenario};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -51,6 +52,12 @@ pub fn refuse_in_ci(flag: &str, instead: &str) -> Result<(), Failure> {
         }
         None => Ok(()),
     }
+}
+
+/// The recorded run of a scenario; `file` names it in the error.
+pub(crate) fn recorded<'a>(scenario: &'a Scenario, file: &str) -> Result<&'a Explicit, Failure> {
+    let help = "`run` records one that fails, and with --out any";
+    scenario.explicit.as_ref().ok_or_else(|| Failure::input(format!("{file} carries no recorded run; {help}")))
 }
 
 /// The trace beside a recording, if there is one; a broken one is an error, not an absence.

@@ -1,16 +1,14 @@
 //! `schism replay`: do recorded runs still go the same way?
 
-use super::compared::{Compared, Line, Went, recorded, said};
 use super::determinism::Again;
 use super::exit::{Exit, Failure};
-use super::named::load;
-use super::recordings::{refuse_in_ci, replay_command, trace_beside};
+use super::recordings::{recorded, refuse_in_ci, replay_command, trace_beside};
 use super::replays;
 use super::show::Show;
 use super::terminal::Terminal;
-use super::{SimArg, Which, options, recorded_system};
+use super::{SimArg, Which, load, options, recorded_system};
+use crate::report::replay::{ReplayEntry, ReplayResult, ReplayVerdict, headline};
 use clap::Args;
-use schism::report::json;
 use schism::rng::seeds::parse_seed;
 use schism::run::{Options, Verdict, run};
 use std::path::{Path, PathBuf};
@@ -93,34 +91,20 @@ pub fn replay(
         command += &format!(" --system {system} --seed {seed} --sim {}", scenario.simulator());
     }
     let shown = show.show(&now, &again, (&command, !is_other), terminal)?;
-    let compared = Compared::of(&explicit.verdict, &now, trace);
-    let Compared { result, first_diverging_event, same_build } = compared;
-    let is_same_build = same_build.filter(|_| system.repeats());
-    if terminal.json {
-        let (file, why) = (file.to_owned(), None);
-        let line = Line { file, result, why, first_diverging_event, same_build, refreshed: false };
-        terminal.line(&json::line("replay", line))?;
-    } else {
-        let recorded_with = format!(" with {was}, seed {}, on {}", explicit.seed, recording.simulator());
-        let with = if is_other { recorded_with.as_str() } else { "" };
-        terminal.line(&result.words(&format!("{}{with}", said(&explicit.verdict))))?;
-        if result != Went::Identical && !is_other {
-            let unknown = "no trace is beside the file, so the first event that differs is not known";
-            terminal.line(first_diverging_event.as_deref().unwrap_or(unknown))?;
-            match is_same_build {
-                _ if !system.repeats() => terminal.line("in real time no two runs are the same")?,
-                Some(true) => terminal.line("this very build made the recording: that is nondeterminism")?,
-                _ => {}
-            }
-        }
+    let entry = ReplayEntry::new(file, &explicit.verdict, &now, trace);
+    let exit = exit(entry.result, entry.same_build.filter(|_| system.repeats()), now.outcome.verdict);
+    let mut recorded = headline(&explicit.verdict);
+    if is_other {
+        recorded += &format!(" with {was}, seed {}, on {}", explicit.seed, recording.simulator());
     }
-    Ok(shown.exit(exit(result, is_same_build, now.outcome.verdict)))
+    terminal.report(&ReplayVerdict { entry, recorded, is_other_run: is_other, is_deterministic: system.repeats() })?;
+    Ok(shown.exit(exit))
 }
 
 /// 1 when the recorded violation shows again, 0 when it passes now, 70 when the build that made the
 /// recording gives another verdict.
-fn exit(went: Went, same_build: Option<bool>, now: Verdict) -> Exit {
-    if !went.is_as_recorded() && same_build == Some(true) { Exit::Harness } else { now.into() }
+fn exit(result: ReplayResult, same_build: Option<bool>, now: Verdict) -> Exit {
+    if !result.is_as_recorded() && same_build == Some(true) { Exit::Harness } else { now.into() }
 }
 
 #[cfg(test)]
@@ -129,14 +113,14 @@ mod tests {
 
     #[test]
     fn the_exit_code_says_whether_the_violation_shows_again() {
-        assert_eq!(exit(Went::Identical, Some(true), Verdict::Violation), Exit::Violation);
-        assert_eq!(exit(Went::Diverged, None, Verdict::Violation), Exit::Violation);
-        assert_eq!(exit(Went::Passes, None, Verdict::Pass), Exit::Expected);
-        assert_eq!(exit(Went::Passes, Some(false), Verdict::Pass), Exit::Expected);
-        assert_eq!(exit(Went::Inconclusive, Some(false), Verdict::Inconclusive), Exit::Inconclusive);
-        assert_eq!(exit(Went::Passes, Some(true), Verdict::Pass), Exit::Harness);
-        assert_eq!(exit(Went::DifferentViolation, Some(true), Verdict::Violation), Exit::Harness);
-        assert_eq!(exit(Went::DifferentViolation, None, Verdict::Violation), Exit::Violation);
-        assert_eq!(exit(Went::Identical, None, Verdict::Pass), Exit::Expected);
+        assert_eq!(exit(ReplayResult::Identical, Some(true), Verdict::Violation), Exit::Violation);
+        assert_eq!(exit(ReplayResult::Diverged, None, Verdict::Violation), Exit::Violation);
+        assert_eq!(exit(ReplayResult::Passes, None, Verdict::Pass), Exit::Expected);
+        assert_eq!(exit(ReplayResult::Passes, Some(false), Verdict::Pass), Exit::Expected);
+        assert_eq!(exit(ReplayResult::Inconclusive, Some(false), Verdict::Inconclusive), Exit::Inconclusive);
+        assert_eq!(exit(ReplayResult::Passes, Some(true), Verdict::Pass), Exit::Harness);
+        assert_eq!(exit(ReplayResult::DifferentViolation, Some(true), Verdict::Violation), Exit::Harness);
+        assert_eq!(exit(ReplayResult::DifferentViolation, None, Verdict::Violation), Exit::Violation);
+        assert_eq!(exit(ReplayResult::Identical, None, Verdict::Pass), Exit::Expected);
     }
 }

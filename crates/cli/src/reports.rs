@@ -2,10 +2,10 @@
 
 use super::exit::Failure;
 use super::findings::{Class, Found, Trouble};
-use super::sweep_summary::verdicts;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
 use crate::campaign::Summary;
+use crate::report::sweep::verdicts;
 use clap::Args;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use schism::history::visible::visible;

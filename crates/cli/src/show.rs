@@ -7,8 +7,6 @@ use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
 use crate::report::timeline;
 use clap::Args;
-use schism::report::json;
-use schism::report::outcome;
 use schism::report::page::page;
 use schism::report::recording;
 use schism::run::{Run, Verdict};
@@ -71,12 +69,9 @@ impl Show {
             unwritten.attempt(written.map_err(Failure::from), "name another file with --trace-out")?;
         }
         let is_identical = !self.check_determinism || again.check(run, terminal)?;
-        if !terminal.json {
-            terminal.print(&outcome::outcome(&run.outcome, terminal.style))?;
-            if self.timeline {
-                let picture = timeline::timeline(std::slice::from_ref(run), terminal.style);
-                terminal.print(&format!("\n{picture}"))?;
-            }
+        terminal.report(&run.outcome)?;
+        if self.timeline && !terminal.json {
+            terminal.print(&format!("\n{}", timeline::timeline(std::slice::from_ref(run), terminal.style)))?;
         }
         let mut is_recorded = is_recorded || self.no_record || run.outcome.verdict != Verdict::Violation;
         if let Some(path) = &self.out {
@@ -100,9 +95,6 @@ impl Show {
         if let Some(path) = &self.html {
             let page = page(std::slice::from_ref(run), None, command);
             unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
-        }
-        if terminal.json {
-            terminal.line(&json::outcome(&run.outcome))?;
         }
         Ok(Shown { is_identical, unwritten })
     }

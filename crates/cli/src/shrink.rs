@@ -2,12 +2,11 @@
 
 use super::exit::{Exit, Failure};
 use super::recordings::{self, FOLDER};
-use super::shrunk::{form, line, text};
 use super::terminal::Terminal;
 use super::unwritten::Unwritten;
 use super::{Jobs, OneSeed, ScenarioArgs, SimArg, Which};
+use crate::report::shrunk::{ShrinkReport, form};
 use clap::Args;
-use schism::report::json;
 use schism::report::recording;
 use schism::run::System;
 use schism::run::run;
@@ -24,38 +23,33 @@ const SHRUNK: &str = "-shrunk";
 #[derive(Args)]
 pub struct Shrink {
     #[command(flatten)]
-    pub subject: ScenarioArgs,
+    subject: ScenarioArgs,
     /// Only where the file carries no recorded run.
     #[command(flatten)]
-    pub which: Which,
+    which: Which,
     #[command(flatten)]
-    pub seed: OneSeed,
+    seed: OneSeed,
     #[command(flatten)]
-    pub sim: SimArg,
+    sim: SimArg,
     /// The failure to keep [default: the strongest that the run shows].
     #[arg(long, value_name = "NAME")]
-    pub check: Option<String>,
+    check: Option<String>,
     #[command(flatten)]
-    pub jobs: Jobs,
+    jobs: Jobs,
     /// Budget in simulated seconds, over all candidates.
     #[arg(long, value_name = "SECONDS", default_value_t = 14000, value_parser = clap::value_parser!(u64).range(1..))]
-    pub budget: u64,
+    budget: u64,
     /// Write the shrunk run to this file [default: a name of its own in target/schism/].
     #[arg(long, value_name = "FILE")]
-    pub out: Option<PathBuf>,
+    out: Option<PathBuf>,
     /// Write the shrunk run into sims/regressions/ as well.
     #[arg(long)]
-    pub save: bool,
+    save: bool,
 }
 
 impl Shrink {
     /// Shrinks, writes the result, prints what remains.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        Ok(self.to_file(terminal)?.0)
-    }
-
-    /// The same; also returns the file with the result, if there was something to shrink.
-    pub fn to_file(&self, terminal: &mut Terminal) -> Result<(Exit, Option<PathBuf>), Failure> {
         if self.save {
             // Before the work, not after it.
             recordings::refuse_in_ci("--save", "; use --out FILE")?;
@@ -74,7 +68,7 @@ impl Shrink {
         let recorded = if scenario.explicit.is_some() { scenario } else { scenario.materialised(system.name(), seed) };
         // The first trial decides which failure is kept; shrinking begins with it.
         let first = oracle.run(&recorded);
-        let Some(kept) = self.kept(&first)? else { return Ok((self.nothing(&recorded, &first, terminal)?, None)) };
+        let Some(kept) = self.kept(&first)? else { return self.nothing(&recorded, &first, terminal) };
         let first = First { oracle, recorded: &recorded, trial: first };
         let limits = Limits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
         let shrunk = shrink(&recorded, &kept, &first, &limits).map_err(|error| Failure::Harness(error.to_string()))?;
@@ -84,15 +78,8 @@ impl Shrink {
             self.out.clone().unwrap_or_else(|| Path::new(FOLDER).join(recording::file_name(&shrunk.scenario, SHRUNK)));
         let (path, replay_s) = self.write(&shrunk, &kept, &oracle, path, &mut unwritten, terminal)?;
         let elapsed_s = started.elapsed().as_secs_f64();
-        if terminal.json {
-            let line = line(&kept, &shrunk, (elapsed_s, replay_s), &path);
-            terminal.line(&json::line("shrink", line))?;
-        } else {
-            let text = text(&kept, &shrunk, terminal.style);
-            terminal.print(&terminal.style.plain_text(&text))?;
-            terminal.line(&format!("again: {}", recordings::replay_command(&path)))?;
-        }
-        Ok((unwritten.exit(Exit::Expected), Some(path)))
+        terminal.report(&ShrinkReport { check: &kept, shrunk: &shrunk, elapsed_s, replay_s, file: &path })?;
+        Ok(unwritten.exit(Exit::Expected))
     }
 
     /// Runs the shrunk scenario once more, and writes it with its trace. Returns its path, and how long that run took,

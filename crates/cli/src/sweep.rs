@@ -2,13 +2,12 @@
 
 use super::exit::{Exit, Failure};
 use super::extent::Extent;
-use super::findings::{Expect, Found, Trouble, recall, tell};
+use super::findings::{Expect, Found, Trouble, recall};
 use super::interrupt::Interrupt;
 use super::isolation::{Done, FILES, Isolation, NoRun, Place, Sample};
 use super::recordings::{self, FOLDER, build, program_name, quoted, run_command};
 use super::reports::Reports;
 use super::sweep_log::SweepLog;
-use super::sweep_summary::print;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
 use super::{Jobs, ScenarioArgs, SimArg, Which};
@@ -231,8 +230,8 @@ impl Booking<'_> {
         summary.stopped = why.filter(|_| !is_whole);
         found.set_aside_tolerated(&summary);
         let is_complete = log.is_none_or(SweepLog::finish);
-        let resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
-        print(&summary, resume.as_deref(), terminal)?;
+        summary.resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
+        terminal.report(&summary)?;
         sweep.reports.write(&summary, &found, &mut unwritten, terminal)?;
         let exit = unwritten.exit(sweep.expect.exit(&summary));
         Ok(if is_complete || exit == Exit::Violation { exit } else { Exit::Harness })
@@ -304,7 +303,7 @@ impl Booking<'_> {
     /// Says what is wrong with a seed, and counts it on the bar.
     fn tell(&mut self, trouble: Trouble, scenario: &Scenario) -> Result<(), Failure> {
         let terminal = &mut *self.terminal;
-        self.bar.suspend(|| tell(&trouble, terminal))?;
+        self.bar.suspend(|| terminal.report(&trouble))?;
         self.failures += u64::from(trouble.is_failure());
         self.found.troubles.push(trouble);
         self.bar.set_message(title(scenario, self.system, self.failures));

@@ -3,6 +3,7 @@
 use super::exit::{Exit, Failure};
 use super::warn::warn;
 use super::{Format, Output};
+use crate::report::Report;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use schism::history::visible::visible;
 use schism_viewer::Style;
@@ -33,6 +34,11 @@ impl Terminal {
             stdout().is_terminal() && variable("NO_COLOR").is_none() && variable("TERM").as_deref() != Some("dumb");
         let style = Style { colour, unicode: !output.ascii && is_utf8(&variable) };
         Terminal { style, json: output.format == Format::Json, refused: None }
+    }
+
+    /// Writes a report as text or as JSON.
+    pub fn report(&mut self, report: &impl Report) -> Result<(), Failure> {
+        if self.json { self.line(&report.to_json()) } else { self.print(&report.to_text(self.style)) }
     }
 
     /// Writes text; control characters are escaped, except for our own colours.

@@ -2,6 +2,7 @@
 
 use schism_check::history::visible::visible;
 use std::borrow::Cow;
+use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
 /// The width everything is set for, in columns.
 pub const WIDTH: usize = 80;
@@ -84,51 +85,35 @@ impl Style {
 /// Breaks text at spaces into lines of at most `width` columns, all but the first indented by `indent`.
 /// A word longer than a line stays whole. The text begins at the left edge: [`hang`] is for one that follows a name.
 pub fn wrap(text: &str, width: usize, indent: usize) -> String {
-    wrap_from(0, text, width, indent)
+    fill("", text, width, indent)
 }
 
 /// `lead` as it is, and behind it the text, broken into lines of [`WIDTH`] columns, all but the first indented by
 /// `indent`: an entry of a list.
 pub fn hang(lead: &str, text: &str, indent: usize) -> String {
-    format!("{lead}{}", wrap_from(lead.chars().count(), text, WIDTH, indent))
+    fill(lead, text, WIDTH, indent)
 }
 
-/// ` on turmoil`, to follow the seed in a title; empty if no simulator ran it.
-pub fn on(simulator: Option<impl std::fmt::Display>) -> String {
-    simulator.map_or(String::new(), |simulator| format!(" on {simulator}"))
-}
-
-/// As [`wrap`], where the first line has its first word at column `from`.
-fn wrap_from(from: usize, text: &str, width: usize, indent: usize) -> String {
-    let mut lines = String::new();
-    let mut column = from;
-    for (number, word) in text.split_whitespace().enumerate() {
-        let length = word.chars().count();
-        if number == 0 {
-            column += length;
-        } else if column + 1 + length > width {
-            lines.push('\n');
-            lines.push_str(&" ".repeat(indent));
-            column = indent + length;
-        } else {
-            lines.push(' ');
-            column += 1 + length;
-        }
-        lines.push_str(word);
+fn fill(lead: &str, text: &str, width: usize, indent: usize) -> String {
+    // textwrap would keep the line breaks and the indentation of the source.
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    if words.is_empty() {
+        return lead.into();
     }
-    lines
+    let indent = " ".repeat(indent);
+    let options = options(width).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(&words, options.initial_indent(lead).subsequent_indent(&indent))
 }
 
 /// Breaks a name at its hyphens into lines of at most `width` columns. A part longer than a line stays whole.
 pub fn broken_name(name: &str, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for part in name.split_inclusive('-') {
-        match lines.last_mut() {
-            Some(line) if line.len() + part.len() <= width => line.push_str(part),
-            _ => lines.push(part.to_string()),
-        }
-    }
-    lines
+    textwrap::wrap(name, options(width)).into_iter().map(Cow::into_owned).collect()
+}
+
+/// The algorithms are named because their defaults depend on features that another crate may enable.
+fn options<'a>(width: usize) -> Options<'a> {
+    let options = Options::new(width).break_words(false);
+    options.word_separator(WordSeparator::AsciiSpace).wrap_algorithm(WrapAlgorithm::FirstFit)
 }
 
 /// A count with its noun: `1 kill`, `2 kills`.
@@ -185,6 +170,13 @@ mod tests {
         assert!(last.len() <= WIDTH && lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))), "{hung}");
         let joined = hung.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
         assert_eq!(joined, text.trim());
+    }
+
+    #[test]
+    fn a_lead_stays_without_text_and_before_a_long_word() {
+        assert_eq!(hang("name  ", " ", 6), "name  ");
+        let word = "x-".repeat(WIDTH);
+        assert_eq!(hang("name  ", &format!("{word}\n  end"), 6), format!("name  {word}\n      end"));
     }
 
     #[test]

@@ -1,9 +1,7 @@
 //! Replays an exhibit of the museum on the releases of this crate's lock file.
 
 use schism::report::recording::save_scenario;
-use schism_viewer::Style;
 use schism_viewer::event;
-use schism::report::outcome;
 use schism::rng::seeds::Seeds;
 use schism::run::{Options, Outcome, Run, RunError, System, run};
 use schism::scenario::{self, Scenario};
@@ -68,7 +66,7 @@ fn read(file: &str) -> Result<Exhibit, Box<dyn Error>> {
 fn shown(exhibit: &Exhibit, system: System) -> Result<ExitCode, RunError> {
     let recorded = exhibit.recorded();
     let Run { outcome: found, .. } = run(&exhibit.scenario, system, recorded.seed, &Options::default())?;
-    print!("{}", outcome::outcome(&found, Style::PLAIN));
+    println!("{} under {system}: {}\n{}", found.scenario, found.verdict.name(), certificates(&found));
     let failed = found.failed_checks();
     Ok(if failed.is_empty() {
         ExitCode::SUCCESS
@@ -142,5 +140,5 @@ fn certificates(outcome: &Outcome) -> String {
     violations
         .map(|found| format!("{}: {}", found.check.name(), found.certificate.sentence))
         .collect::<Vec<_>>()
-        .join("; ")
+        .join("\n")
 }

@@ -324,13 +324,9 @@ pub(super) fn header(first_seed: u64, seeds: u64) -> Header {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixture::outcome;
     use schism::report::json;
-    use schism::report::sample;
     use schism::trace::digest;
-
-    fn outcome(seed: u64) -> Outcome {
-        sample::run(&sample::scenario(), "raft", seed).outcome
-    }
 
     fn log(header: &Header, seeds: &[u64]) -> String {
         let lines = seeds.iter().map(|seed| json::outcome(&outcome(*seed)) + "\n");

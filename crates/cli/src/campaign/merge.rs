@@ -131,8 +131,8 @@ fn covers(wider: &Header, header: &Header) -> bool {
 mod tests {
     use super::*;
     use crate::campaign::log::{How, NoOutcome, header};
+    use crate::fixture::outcome;
     use schism::report::json;
-    use schism::report::sample;
     use schism::run::Outcome;
     use schism::trace::digest;
 
@@ -140,10 +140,6 @@ mod tests {
         let part = Part { shard: Shard { index, of }, first_seed: 0, seeds: whole };
         let seeds = part.seeds_of().unwrap();
         Header { part: Some(part), ..header(seeds.start, seeds.end - seeds.start) }
-    }
-
-    fn outcome(seed: u64) -> Outcome {
-        sample::run(&sample::scenario(), "raft", seed).outcome
     }
 
     fn log(header: &Header, lines: &[String]) -> String {

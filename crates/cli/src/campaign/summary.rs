@@ -53,6 +53,9 @@ pub struct Summary {
     /// What ended the sweep before its last seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
+    /// The command that continues a sweep that was stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resume: Option<String>,
     /// Operations acknowledged.
     pub acked: u64,
     /// Operations that definitely failed.
@@ -270,16 +273,15 @@ fn never_together(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::report::sample;
+    use crate::fixture;
 
     #[test]
     fn a_summary_counts_seeds_by_what_became_of_them() {
         let mut summary = Summary::new("split-brain", "dual-primary", 2);
-        let scenario = sample::scenario();
-        for seed in 0..3 {
-            summary.add(&sample::run(&scenario, "dual-primary", seed).outcome);
-        }
-        let mut fine = sample::run(&scenario, "raft", 3).outcome;
+        let mut failing = Outcome { leader_changes: 0, ..fixture::failing().outcome };
+        failing.violations.retain(|violation| violation.check == CheckName::SplitBrain);
+        (0..3).for_each(|_| summary.add(&failing));
+        let mut fine = Outcome { leader_changes: 1, ..fixture::outcome(3) };
         fine.liveness = Liveness::Failed;
         summary.add(&fine);
         summary.add_none(How::Refused);
@@ -293,7 +295,8 @@ mod tests {
         assert_eq!((summary.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
         assert_eq!(summary.liveness_failures, 1);
         assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3)]));
-        assert_eq!(summary.operations, 4000);
+        let operations = |outcome: &Outcome| outcome.acked + outcome.failed + outcome.unknown;
+        assert_eq!(summary.operations, 3 * operations(&failing) + operations(&fine));
         assert_eq!(summary.seeds_per_minute, 210.0);
         assert_eq!(summary.per_seed["leader_changes"], Spread { min: 0, median: 0, max: 1, zero: 3 });
     }
@@ -301,7 +304,7 @@ mod tests {
     #[test]
     fn the_speed_of_a_resumed_sweep_is_that_of_its_own_seeds() {
         let mut summary = Summary::new("split-brain", "raft", 2);
-        let outcome = sample::run(&sample::scenario(), "raft", 3).outcome;
+        let outcome = fixture::outcome(3);
         summary.add(&outcome);
         summary.add_none(How::Hung);
         summary.resume();

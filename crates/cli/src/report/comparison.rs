@@ -1,5 +1,6 @@
 //! The comparison: what each system did under the same cut, side by side.
 
+use super::model::{Report, Text, on};
 use super::timeline::timeline;
 use schism::check::CheckName;
 use schism::check::primaries::{acknowledged_during, overlaps};
@@ -9,39 +10,65 @@ use schism::run::compare::{resolved_targets, unmet};
 use schism::run::{Comparison, Difference, Liveness, Outage, Outcome, Run, Served, Verdict};
 use schism::scenario::Site;
 use schism::trace::Trace;
-use schism_viewer::style::{Style, Tone, WIDTH, broken_name, count, on, seconds, wrap};
+use schism_viewer::style::{Style, Tone, WIDTH, broken_name, count, seconds, wrap};
+use serde::{Serialize, Serializer};
+use serde_json::json;
+use std::collections::BTreeMap;
 
 /// Columns for the names of the rows.
 const LABEL: usize = 30;
 /// Up to how many sites have a row each without `--verbose`.
 const MAX_SITE_ROWS: usize = 2;
 
-/// A comparison as text of 80 columns: at most six rows with the verdict first, a counterexample, and the timeline.
-///
-/// `verbose` adds the other figures (per node, per period, messages), every certificate, the first differences and the faults.
-pub fn comparison(comparison: &Comparison, verbose: bool, style: Style) -> String {
-    let runs = &comparison.runs;
-    let Some(first) = runs.first() else { return String::new() };
-    let Outcome { scenario, seed, sim, .. } = &first.outcome;
-    let sim = sim.filter(|_| runs.iter().all(|run| run.outcome.sim == *sim));
-    let title = format!("{scenario}, seed {seed}{}: {}", on(sim), first.scenario.title);
-    let mut text = vec![style.paint(Tone::Strong, &wrap(&title, WIDTH, 2))];
-    text.push(header(runs, style));
-    text.extend(summary(runs, style));
-    if verbose {
-        text.push(String::new());
-        text.extend(details(runs, style));
+/// A comparison of at least one run. As text: at most six rows with the verdict first, a counterexample, and the timeline.
+pub struct ComparisonReport<'a> {
+    /// The runs and their differences.
+    pub comparison: &'a Comparison,
+    /// Adds the other figures (per node, per period, messages), every certificate, the first differences and the faults.
+    pub verbose: bool,
+}
+
+impl Serialize for ComparisonReport<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Comparison { runs, as_expected, unexpected, inconclusive, .. } = self.comparison;
+        let Outcome { scenario, seed, schedule_digest, script_digest, .. } = &runs[0].outcome;
+        let targets: BTreeMap<_, _> = runs.iter().map(|run| (&run.outcome.system, resolved_targets(run))).collect();
+        let line = json!({
+            "scenario": scenario, "seed": seed, "schedule_digest": schedule_digest, "script_digest": script_digest,
+            "as_expected": as_expected, "unexpected": unexpected, "inconclusive": inconclusive, "targets": targets,
+            "first_availability_difference": self.comparison.first_availability_difference,
+            "first_safety_difference": self.comparison.first_safety_difference,
+        });
+        line.serialize(serializer)
     }
-    let evidence = evidence(comparison, verbose, style);
-    if !evidence.is_empty() {
-        text.push(String::new());
-        text.extend(evidence);
+}
+
+impl Report for ComparisonReport<'_> {
+    const KIND: &'static str = "comparison";
+
+    fn describe(&self, text: &mut Text) {
+        let (runs, style) = (&self.comparison.runs, text.style);
+        let Outcome { scenario, seed, sim, .. } = &runs[0].outcome;
+        let sim = sim.filter(|_| runs.iter().all(|run| run.outcome.sim == *sim));
+        text.paragraph(Tone::Strong, format!("{scenario}, seed {seed}{}: {}", on(sim), runs[0].scenario.title));
+        text.line(style.plain_text(&header(runs, style)));
+        let sections = [
+            summary(runs, style),
+            if self.verbose { details(runs, style) } else { Vec::new() },
+            evidence(self.comparison, self.verbose, style),
+            if self.verbose { faults(runs) } else { Vec::new() },
+        ];
+        for section in sections.iter().filter(|section| !section.is_empty()) {
+            text.line(style.plain_text(&section.join("\n")) + "\n");
+        }
+        timeline(runs, style).lines().for_each(|line| text.line(line));
     }
-    if verbose {
-        text.push(String::new());
-        text.extend(faults(runs));
+
+    /// Every outcome, then the comparison itself.
+    fn to_json(&self) -> String {
+        let outcomes = self.comparison.runs.iter().map(|run| run.outcome.to_json() + "\n");
+        outcomes.collect::<String>() + &schism::report::json::line(Self::KIND, self)
     }
-    style.plain_text(&(text.join("\n") + "\n\n")) + &timeline(runs, style)
 }
 
 /// A cell and its tone.
@@ -315,47 +342,31 @@ fn faults(runs: &[Run]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixture::{self, SPLIT_BRAIN};
     use schism::check::Violation;
-    use schism::report::sample;
     use schism::run::compare::judge;
+    use snapbox::{assert_data_eq, file};
 
-    fn compared(systems: &[&str]) -> Comparison {
-        let scenario = sample::scenario();
-        judge(&scenario, systems.iter().map(|system| sample::run(&scenario, system, 7)).collect())
-    }
-
-    #[test]
-    fn the_compact_form_fits_a_readme() {
-        let text = comparison(&compared(&["raft", "dual-primary"]), false, Style::PLAIN);
-        let (table, picture) = text.split_once("\n\ntime").unwrap();
-        assert!(table.lines().count() <= 22, "{table}");
-        assert!(picture.lines().count() <= 20, "{picture}");
+    fn text(comparison: &Comparison, verbose: bool) -> String {
+        let text = ComparisonReport { comparison, verbose }.to_text(Style::PLAIN);
         for line in text.lines() {
             assert!(line.len() <= WIDTH && line.is_ascii() && line == line.trim_end(), "`{line}`");
         }
+        text
     }
 
     #[test]
-    fn the_table_has_six_rows_and_opens_with_the_verdict() {
-        let text = comparison(&compared(&["raft", "dual-primary"]), false, Style::PLAIN);
-        let table: Vec<&str> = text.lines().skip(2).take_while(|line| !line.is_empty()).collect();
-        let expected = [
-            "verdict                       pass, as expected        split-brain, as expected",
-            "linearizable                  yes                      no",
-            "2 nodes acknowledging writes  for 0.0 s                for 10.7 s",
-            "acknowledged writes lost      0                        31",
-            "availability, west (3 nodes)  100 % (214 of 214)       96 % (207 of 214)",
-            "availability, east (2 nodes)  0 % (0 of 214)           96 % (207 of 214)",
-            "Availability: requests served within 2 s, during the partition (8 s to 20 s)",
-        ];
-        assert_eq!(table, expected);
-        assert!(text.replace("\n  ", " ").contains("neither node had applied the other's operation"), "{text}");
-        assert!(!text.contains("First "), "{text}");
+    fn the_compact_form_fits_a_readme_and_the_verbose_form_has_nodes_periods_and_faults() {
+        let compact = text(&SPLIT_BRAIN, false);
+        let (table, picture) = compact.split_once("\n\ntime").unwrap();
+        assert!(table.lines().count() <= 22 && picture.lines().count() <= 20, "{compact}");
+        assert_data_eq!(compact, file!["snapshots/comparison.txt"]);
+        assert_data_eq!(text(&SPLIT_BRAIN, true), file!["snapshots/comparison-verbose.txt"]);
     }
 
     #[test]
     fn the_verdict_tells_safety_from_liveness_and_availability() {
-        let mut run = sample::run(&sample::scenario(), "dual-primary", 7);
+        let mut run = fixture::failing();
         let violation = run.outcome.violations[0].clone();
         for (checks, expected) in [
             (&[CheckName::LostWrite][..], "safety violation,"),
@@ -378,7 +389,7 @@ mod tests {
 
     #[test]
     fn many_certificates_of_one_check_are_counted_not_listed() {
-        let mut run = sample::run(&sample::scenario(), "dual-primary", 7);
+        let mut run = fixture::failing();
         run.outcome.violations = vec![run.outcome.violations[0].clone(); 9];
         let texts = certificates(&run.outcome, 3, usize::MAX);
         assert_eq!((texts.len(), texts[3].as_str()), (4, "split_brain: and 6 more"));
@@ -387,32 +398,12 @@ mod tests {
 
     #[test]
     fn what_is_not_expected_is_said() {
-        let mut scenario = sample::scenario();
-        scenario.expect.get_mut("raft").unwrap().safety = schism::scenario::Safety::SplitBrain;
-        let comparison = judge(&scenario, vec![sample::run(&scenario, "raft", 7)]);
+        let mut run = fixture::passing();
+        run.scenario.expect.get_mut("raft").unwrap().safety = schism::scenario::Safety::SplitBrain;
+        let comparison = judge(&run.scenario.clone(), vec![run]);
         assert!(!comparison.as_expected);
-        let text = super::comparison(&comparison, false, Style::PLAIN);
+        let text = text(&comparison, false);
         assert!(text.contains("Not as expected: raft was to show a certified split-brain"), "{text}");
         assert!(text.contains("pass, not expected"), "{text}");
-    }
-
-    #[test]
-    fn the_verbose_form_has_nodes_periods_and_faults() {
-        let text = comparison(&compared(&["raft", "dual-primary"]), true, Style::PLAIN);
-        for part in [
-            "acknowledged by n5",
-            "requests served within 2 s, once leaders have settled (11.6 s to 20 s)",
-            "requests served within 2 s, in the whole run (0 s to 34 s)",
-            "0 / 214",
-            "for 10.9 s; n1 served",
-            "write stall, partition        1.210 s",
-            "  after it ended              0.049 s",
-            "First availability difference: #",
-            "First safety difference: #267 of client 3",
-            "fault 0: partition from 8.000 s to 20.000 s",
-        ] {
-            assert!(text.contains(part), "{part} in:\n{text}");
-        }
-        assert!(text.lines().all(|line| line.len() <= WIDTH));
     }
 }

@@ -1,9 +1,19 @@
-//! Reports that only the command prints.
+//! What the commands print. Each result is a [`Report`], which [`Terminal::report`](crate::Terminal::report) renders as text
+//! or as a JSON line.
 //!
-//! * [`comparison`]: several systems under the same faults, side by side. [`timeline`]: one run as a diagram.
-//! * [`perfetto`], [`shiviz`]: a trace for external viewers.
+//! * [`comparison`]: several systems under the same faults, side by side. [`timeline`]: runs as a diagram.
+//! * `outcome`, `sweep`, `replay`, `shrunk`, `faults`: the results of the other commands.
+//! * `perfetto`, `shiviz`: a trace for external viewers.
 
 pub mod comparison;
-pub mod perfetto;
-pub mod shiviz;
+pub(crate) mod faults;
+mod model;
+mod outcome;
+pub(crate) mod perfetto;
+pub(crate) mod replay;
+pub(crate) mod shiviz;
+pub(crate) mod shrunk;
+pub(crate) mod sweep;
 pub mod timeline;
+
+pub use model::{Report, Text};

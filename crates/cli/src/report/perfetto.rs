@@ -155,11 +155,11 @@ fn of_operation(run: &Run, operation: &Operation) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::report::sample;
 
     #[test]
     fn every_operation_is_a_slice_and_every_flow_has_both_ends() {
-        let mut run = sample::run(&sample::scenario(), "dual-primary", 7);
+        let mut run = crate::fixture::failing();
+        run.trace.events.retain(|event| !matches!(event.what, What::Send { .. } | What::Deliver { .. }));
         let message = MessageId { host: HostId(1), number: 1 };
         let class = schism::trace::MessageKind::Replicate;
         let sent = What::Send { to: HostId(2), message, class, cause: None, payload: 0 };
@@ -178,6 +178,8 @@ mod tests {
         assert_eq!((of("s").len(), of("f").len()), (1, 1), "a doubled message is one flow");
         assert_eq!(of("s")[0]["id"], of("f")[0]["id"]);
         let primaries = of("X").iter().filter(|slice| slice["name"].as_str().unwrap().starts_with("primary")).count();
-        assert_eq!(primaries, 4);
+        let promotions =
+            run.trace.events.iter().filter(|event| matches!(event.what, What::Role { role: Role::Primary, .. }));
+        assert!(primaries >= 2 && primaries == promotions.count(), "{primaries}");
     }
 }

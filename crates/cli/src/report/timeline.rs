@@ -229,27 +229,25 @@ fn conflicts(run: &Run, scale: Scale, style: Style) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::report::sample;
-
-    fn lines(system: &str) -> Vec<String> {
-        let run = sample::run(&sample::scenario(), system, 7);
-        timeline(&[run], Style::PLAIN).lines().map(String::from).collect()
-    }
-
-    fn ribbon_of<'a>(lines: &'a [String], start: &str) -> &'a str {
-        &lines.iter().find(|line| line.starts_with(start)).unwrap_or_else(|| panic!("{start} in {lines:#?}"))[LABEL..]
-    }
+    use crate::fixture;
+    use schism::trace::{Event, HostId};
 
     #[test]
-    fn every_line_fits_and_is_ascii() {
-        for line in lines("raft").iter().chain(&lines("dual-primary")) {
-            assert!(line.len() <= WIDTH && line.is_ascii(), "{line}");
+    fn roles_crashes_pauses_and_conflicts_show_on_the_ribbons() {
+        let mut raft = fixture::passing();
+        for (t_s, host, what) in [(2, 2, What::Crash), (4, 2, What::Start), (21, 5, What::Pause), (22, 5, What::Resume)]
+        {
+            raft.trace.events.push(Event { t_ns: t_s * 1_000_000_000, host: HostId(host), seq: 0, what });
         }
+        raft.trace.sort();
+        let text = timeline(&[raft, fixture::failing()], Style::PLAIN);
+        assert!(text.lines().all(|line| line.len() <= WIDTH && line.is_ascii()), "{text}");
+        snapbox::assert_data_eq!(text, snapbox::file!["snapshots/timeline.txt"]);
     }
 
     #[test]
     fn colour_and_unicode_change_no_column() {
-        let run = sample::run(&sample::scenario(), "raft", 7);
+        let run = fixture::passing();
         let rich = timeline(std::slice::from_ref(&run), Style { colour: true, unicode: true });
         let mut bare = String::new();
         let mut rest = rich.as_str();
@@ -259,29 +257,5 @@ mod tests {
         }
         bare.push_str(rest);
         assert_eq!(bare.replace('━', "="), timeline(&[run], Style::PLAIN));
-    }
-
-    #[test]
-    fn roles_crashes_and_pauses_show_on_the_ribbons() {
-        let lines = lines("raft");
-        // 34 s over 65 columns: a crash from 12 to 14 s, a pause from 15 to 16 s, an election at 0.9 s.
-        let n1 = ribbon_of(&lines, " n1 west");
-        assert!(n1.starts_with(".L") && n1[1..].chars().all(|mark| mark == 'L'), "{n1}");
-        assert_eq!(ribbon_of(&lines, " n2 west").matches('x').count(), 5);
-        assert_eq!(ribbon_of(&lines, " n3 west").matches('~').count(), 3);
-        assert!(ribbon_of(&lines, " n5 east").chars().all(|mark| mark == '.'));
-        assert!(!lines.iter().any(|line| line.contains(" violations")));
-    }
-
-    #[test]
-    fn a_takeover_and_its_conflict_show_on_the_ribbons() {
-        let lines = lines("dual-primary");
-        for node in [" n1 west", " n4 east"] {
-            let ribbon = ribbon_of(&lines, node);
-            assert!(ribbon.starts_with('p') && ribbon.ends_with('p') && ribbon[20..36].contains("PPPP"), "{ribbon}");
-        }
-        let band = ribbon_of(&lines, "partition");
-        assert_eq!((band.find('='), band.rfind('=')), (Some(15), Some(38)));
-        assert!(ribbon_of(&lines, " violations").contains('!'));
     }
 }

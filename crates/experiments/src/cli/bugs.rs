@@ -2,22 +2,21 @@
 
 use crate::bugs::hunt::{Terms, hunt};
 use crate::bugs::{Census, Clean, Entry, SCENARIO, table};
-use crate::systems::planted::Bug;
+use crate::systems::planted::{Bug, Species};
 use clap::Args;
 use schism::check::CheckName;
 use schism::report::file::write_whole;
-use schism::report::json;
 use schism::rng::seeds::Seeds;
 use schism::run::System;
 use schism::run::{Options, Verdict, run};
 use schism::scenario::{self, Scenario};
 use schism::shrink::{Limits, RunOracle, Size, shrink};
 use schism::sweep::{Fate, Pool, sweep};
-use schism_cli::Terminal;
-use schism_cli::{Exit, Failure};
-use schism_cli::{Jobs, unknown};
-use schism_viewer::style::hang;
-use serde::Serialize;
+use schism_cli::report::{Report, Text};
+use schism_cli::{Exit, Failure, Jobs, Terminal, unknown};
+use schism_viewer::Program;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 
@@ -57,37 +56,6 @@ pub struct Bugs {
     write: bool,
 }
 
-#[derive(Serialize)]
-struct BugLine {
-    name: &'static str,
-    system: &'static str,
-    layer: &'static str,
-    found: bool,
-    seeds_to_detection: Option<u64>,
-    starts: u64,
-    seeds: u64,
-    first_seed: Option<u64>,
-    check: Option<&'static str>,
-    checks: Vec<&'static str>,
-    faults_needed: Option<usize>,
-    message_faults_needed: Option<usize>,
-    panics: u64,
-    hangs: u64,
-    excused: u64,
-}
-
-#[derive(Serialize)]
-struct Summary {
-    bugs: usize,
-    found: usize,
-    found_within_50: usize,
-    budget: u64,
-    median_faults: Option<usize>,
-    clean_seeds: u64,
-    false_alarms: u64,
-    inconclusive: u64,
-}
-
 impl Bugs {
     /// Hunts, shrinks, runs the clean system, prints.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
@@ -117,7 +85,7 @@ impl Bugs {
             let first = hunted.first.zip(hunted.strongest);
             let shrunk = first.and_then(|(seed, check)| shrunk(&scenario, bug, seed, check, pool.jobs));
             let entry = Entry { bug, hunted, shrunk };
-            terminal.line(&if terminal.json { json::line("bug", line(&entry)) } else { table::line(&entry) })?;
+            terminal.report(&entry)?;
             entries.push(entry);
             if terminal.is_closed() {
                 // The reader has gone, and a partial table proves nothing.
@@ -126,11 +94,7 @@ impl Bugs {
         }
         let clean = self.clean(&scenario, &pool, terminal);
         let census = Census { entries, clean, budget: self.budget };
-        if terminal.json {
-            terminal.line(&json::line("bugs", summary(&census)))?;
-        } else {
-            terminal.line(&terminal.style.plain_text(&table::summary(&census)))?;
-        }
+        terminal.report(&census)?;
         if self.write {
             let Bugs { starts, budget, clean, .. } = self;
             let command =
@@ -177,65 +141,81 @@ fn shrunk(scenario: &Scenario, bug: Bug, seed: u64, check: CheckName, jobs: usiz
     Some((shrunk.before, shrunk.after))
 }
 
-fn line(entry: &Entry) -> BugLine {
-    let (bug, hunted) = (entry.bug, &entry.hunted);
-    BugLine {
-        name: bug.name(),
-        system: bug.species().base.system().name(),
-        layer: bug.species().layer.name(),
-        found: hunted.is_found(),
-        seeds_to_detection: hunted.median(),
-        starts: hunted.detections(),
-        seeds: hunted.seeds(),
-        first_seed: hunted.first,
-        check: hunted.strongest.map(CheckName::name),
-        checks: hunted.checks.keys().map(|check| check.name()).collect(),
-        faults_needed: entry.shrunk.map(|(_, after)| after.faults),
-        message_faults_needed: entry.shrunk.map(|(_, after)| after.message_faults),
-        panics: hunted.panics,
-        hangs: hunted.hangs,
-        excused: hunted.excused,
+impl Serialize for Entry {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (species, hunted, after) = (self.bug.species(), &self.hunted, self.shrunk.map(|(_, after)| after));
+        let line = json!({
+            "name": species.name, "system": species.base.system().name(), "layer": species.layer.name(),
+            "found": hunted.is_found(), "seeds_to_detection": hunted.median(), "starts": hunted.detections(),
+            "seeds": hunted.seeds(), "first_seed": hunted.first,
+            "check": hunted.strongest, "checks": Vec::from_iter(hunted.checks.keys()),
+            "faults_needed": after.map(|size| size.faults), "message_faults_needed": after.map(|size| size.message_faults),
+            "panics": hunted.panics, "hangs": hunted.hangs, "excused": hunted.excused,
+        });
+        line.serialize(serializer)
     }
 }
 
-fn summary(census: &Census) -> Summary {
-    Summary {
-        bugs: census.entries.len(),
-        found: census.found(),
-        found_within_50: census.found_within(50),
-        budget: census.budget,
-        median_faults: census.median_faults(),
-        clean_seeds: census.clean.seeds,
-        false_alarms: census.clean.false_alarms,
-        inconclusive: census.clean.inconclusive,
+impl Report for Entry {
+    const KIND: &str = "bug";
+
+    fn describe(&self, text: &mut Text) {
+        text.line(table::line(self));
+    }
+}
+
+impl Serialize for Census {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Clean { seeds, false_alarms, inconclusive } = self.clean;
+        let line = json!({
+            "bugs": self.entries.len(), "found": self.found(), "found_within_50": self.found_within(50),
+            "budget": self.budget, "median_faults": self.median_faults(),
+            "clean_seeds": seeds, "false_alarms": false_alarms, "inconclusive": inconclusive,
+        });
+        line.serialize(serializer)
+    }
+}
+
+impl Report for Census {
+    const KIND: &str = "bugs";
+
+    fn describe(&self, text: &mut Text) {
+        text.paragraph(None, table::summary(self));
+    }
+}
+
+/// A planted bug in the list.
+#[derive(Serialize)]
+struct ListEntry {
+    name: &'static str,
+    system: &'static str,
+    layer: &'static str,
+    does: &'static str,
+    seen: &'static str,
+    address: &'static str,
+    #[serde(skip)]
+    column: usize,
+}
+
+impl Report for ListEntry {
+    const KIND: &str = "species";
+
+    fn describe(&self, text: &mut Text) {
+        text.row(self.column, self.name, format!("{} Seen in {}.", self.does, self.seen));
     }
 }
 
 fn list(bugs: &[Bug], terminal: &mut Terminal) -> Result<Exit, Failure> {
-    #[derive(Serialize)]
-    struct Listed {
-        name: &'static str,
-        system: &'static str,
-        layer: &'static str,
-        does: &'static str,
-        seen: &'static str,
-        address: &'static str,
-    }
-    let width = bugs.iter().map(|bug| bug.name().len()).max().unwrap_or(0) + 2;
+    let column = bugs.iter().map(|bug| bug.name().len()).max().unwrap_or(0) + 2;
     for bug in bugs {
-        let species = bug.species();
-        let (seen, address) = species.seen;
-        if terminal.json {
-            let (name, system, layer) = (species.name, species.base.system().name(), species.layer.name());
-            terminal.line(&json::line("species", Listed { name, system, layer, does: species.does, seen, address }))?;
-        } else {
-            let text = format!("{} Seen in {seen}.", species.does);
-            let text = hang(&format!("{:width$}", species.name), &text, width);
-            terminal.line(&terminal.style.plain_text(&text))?;
-        }
+        let Species { name, base, layer, does, seen: (seen, address), .. } = bug.species();
+        let (system, layer) = (base.system().name(), layer.name());
+        terminal.report(&ListEntry { name, system, layer, does, seen, address, column })?;
     }
     if !terminal.json {
-        terminal.line("\nschism sweep every-fault --system NAME hunts one, schism bugs --hunt all.")?;
+        let program = Program::EXPERIMENTS;
+        terminal
+            .line(&format!("\n{program} sweep every-fault --system NAME hunts one,\n{program} bugs --hunt all."))?;
     }
     Ok(Exit::Expected)
 }

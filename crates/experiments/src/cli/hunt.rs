@@ -3,17 +3,15 @@
 use crate::hunt::{Find, Mishap, News, Progress, Search, Terms, scenarios_for};
 use clap::Args;
 use schism::report::file::write_whole;
-use schism::report::json;
 use schism::report::recording::file_name;
 use schism::run::System;
 use schism::scenario::Scenario;
 use schism::sweep::Pool;
-use schism_cli::Terminal;
 use schism_cli::interrupt::Interrupt;
 use schism_cli::recordings::{self, FOLDER};
-use schism_cli::{Exit, Failure};
-use schism_cli::{Jobs, OneSeed, Which, load, options, ready};
-use schism_viewer::style::{count, hang};
+use schism_cli::report::{Report, Text};
+use schism_cli::{Exit, Failure, Jobs, OneSeed, Terminal, Which, load, options, ready};
+use schism_viewer::style::count;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -61,7 +59,7 @@ pub struct Hunt {
 }
 
 #[derive(Serialize)]
-struct Found<'a> {
+struct FoundReport<'a> {
     run: u64,
     checks: Vec<&'static str>,
     sentence: &'a str,
@@ -71,16 +69,16 @@ struct Found<'a> {
 }
 
 #[derive(Serialize)]
-struct Failed<'a> {
+struct MishapReport<'a> {
     run: u64,
     what: &'a str,
     file: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Reached<'a> {
+struct Reached {
     #[serde(flatten)]
-    progress: &'a Progress,
+    progress: Progress,
     wall_s: f64,
 }
 
@@ -114,15 +112,14 @@ impl Hunt {
         let bar = terminal.progress(self.runs, &format!("{name} {system}"));
         let (mut first, mut checks) = (None, BTreeMap::new());
         let (mut wrong, mut told) = (None, 0);
-        let mut lines = Lines { terminal, started, mishaps: 0 };
-        let curves = std::cell::RefCell::new(Vec::new());
+        let (mut mishaps, mut curve) = (0, Vec::new());
         search.run(
             &pool,
             |progress| {
                 bar.set_position(progress.runs);
                 if progress.runs >= told + self.every {
                     told = progress.runs;
-                    curves.borrow_mut().push((progress.clone(), started.elapsed()));
+                    curve.push(Reached { progress: progress.clone(), wall_s: started.elapsed().as_secs_f64() });
                 }
                 let is_over = time.is_some_and(|time| started.elapsed() >= time)
                     || self.runs.is_some_and(|runs| progress.runs >= runs)
@@ -130,9 +127,13 @@ impl Hunt {
                 !is_over
             },
             |news| {
-                let News::Find(find) = news else {
-                    wrong = bar.suspend(|| lines.tell_mishap(&news)).err();
-                    return wrong.is_none();
+                let find = match news {
+                    News::Find(find) => find,
+                    News::Mishap(mishap) => {
+                        mishaps += 1;
+                        wrong = bar.suspend(|| report_mishap(&mishap, mishaps, terminal)).err();
+                        return wrong.is_none();
+                    }
                 };
                 first = first.or(Some(find.run));
                 let seen = find.checks.first().map_or(0, |check| {
@@ -140,7 +141,7 @@ impl Hunt {
                     *seen += 1;
                     *seen
                 });
-                wrong = bar.suspend(|| lines.tell(&find, seen)).err();
+                wrong = bar.suspend(|| report_find(&find, seen, started, terminal)).err();
                 wrong.is_none() && !self.until_failure
             },
         );
@@ -148,18 +149,20 @@ impl Hunt {
         if let Some(failure) = wrong {
             return Err(failure);
         }
-        let progress = search.progress().clone();
-        let curve = if terminal.json { curves.into_inner() } else { Vec::new() };
-        for (progress, wall) in curve {
-            terminal.line(&json::line("reached", Reached { progress: &progress, wall_s: wall.as_secs_f64() }))?;
-        }
-        let (scenario, system) = (name.as_str(), system.name());
+        curve.iter().try_for_each(|reached| terminal.report(reached))?;
+        let (scenario, system, progress, checks) = (name.as_str(), system.name(), search.progress(), &checks);
         let (random, wall_s) = (self.random, started.elapsed().as_secs_f64());
-        let (progress, checks) = (&progress, &checks);
-        print(
-            &Summary { scenario, system, seed, random, progress, first_violation: first, checks, wall_s, jobs },
-            terminal,
-        )?;
+        terminal.report(&Summary {
+            scenario,
+            system,
+            seed,
+            random,
+            progress,
+            first_violation: first,
+            checks,
+            wall_s,
+            jobs,
+        })?;
         Ok(exit(progress))
     }
 
@@ -197,13 +200,6 @@ fn title(scenarios: &[Scenario]) -> String {
     }
 }
 
-fn print(summary: &Summary, terminal: &mut Terminal) -> Result<(), Failure> {
-    if terminal.json {
-        return terminal.line(&json::line("hunt", summary));
-    }
-    terminal.print(&text(summary, terminal))
-}
-
 fn exit(progress: &Progress) -> Exit {
     match (progress.panics + progress.hangs, progress.violations) {
         (1.., _) => Exit::Harness,
@@ -214,96 +210,99 @@ fn exit(progress: &Progress) -> Exit {
     }
 }
 
-/// Tells what was found.
-struct Lines<'a> {
-    terminal: &'a mut Terminal,
-    started: Instant,
-    /// How many mishaps were told.
-    mishaps: u64,
+/// Reports a failing run, the `seen`-th of its check.
+fn report_find(find: &Find, seen: u64, started: Instant, terminal: &mut Terminal) -> Result<(), Failure> {
+    terminal.report(&FoundReport {
+        run: find.run,
+        checks: find.checks.iter().map(|check| check.name()).collect(),
+        sentence: &find.sentence,
+        faults: find.recorded.explicit.as_ref().expect("it is recorded").schedule.len(),
+        wall_s: started.elapsed().as_secs_f64(),
+        replay: record(&find.recorded, seen)?.map(|path| recordings::replay_command(&path)),
+    })
 }
 
-impl Lines<'_> {
-    /// Writes a failing run to a file, one of the first few of its check, and says how to replay it.
-    fn tell(&mut self, find: &Find, seen: u64) -> Result<(), Failure> {
-        let explicit = find.recorded.explicit.as_ref().expect("it is recorded");
-        let replay = if seen <= FILES {
-            let path = path(&find.recorded);
-            write_whole(&path, find.recorded.to_toml())?;
-            Some(recordings::replay_command(&path))
-        } else {
-            None
+/// Reports the `seen`-th schedule under which the harness failed.
+fn report_mishap(mishap: &Mishap, seen: u64, terminal: &mut Terminal) -> Result<(), Failure> {
+    let file = record(&mishap.scenario, seen)?.map(|path| path.display().to_string());
+    terminal.report(&MishapReport { run: mishap.run, what: &mishap.what, file })
+}
+
+/// Writes the `seen`-th scenario of its kind to a file, unless there are enough.
+fn record(scenario: &Scenario, seen: u64) -> Result<Option<PathBuf>, Failure> {
+    if seen > FILES {
+        return Ok(None);
+    }
+    let path = Path::new(FOLDER).join(file_name(scenario, "-hunt"));
+    write_whole(&path, scenario.to_toml())?;
+    Ok(Some(path))
+}
+
+impl Report for FoundReport<'_> {
+    const KIND: &'static str = "found";
+
+    fn describe(&self, text: &mut Text) {
+        let Some(replay) = &self.replay else { return };
+        let (checks, faults) = (self.checks.join(", "), count(self.faults as u64, "fault"));
+        text.paragraph(None, format!("run {}: {checks} with {faults}: {}", self.run, self.sentence));
+        text.line(format!("  replay: {replay}"));
+    }
+}
+
+impl Report for MishapReport<'_> {
+    const KIND: &'static str = "mishap";
+
+    fn describe(&self, text: &mut Text) {
+        let Some(file) = &self.file else { return };
+        text.paragraph(None, format!("run {}: {}", self.run, self.what));
+        text.line(format!("  its schedule: {file}"));
+    }
+}
+
+impl Report for Reached {
+    const KIND: &str = "reached";
+
+    /// On a terminal the progress bar shows this.
+    fn describe(&self, _text: &mut Text) {}
+}
+
+impl Report for Summary<'_> {
+    const KIND: &'static str = "hunt";
+
+    fn describe(&self, text: &mut Text) {
+        let Summary { scenario, system, seed, progress, checks, wall_s, jobs, .. } = self;
+        let Progress { runs, inconclusive, simulated_s, features, situation_pairs, panics, hangs, .. } = **progress;
+        let how = if self.random { "random" } else { "guided" };
+        let found = match self.first_violation {
+            None if runs == 0 => "nothing was run".to_owned(),
+            None => "nothing failed".to_owned(),
+            Some(first) => {
+                let checks: Vec<String> = checks.iter().map(|(check, runs)| format!("{check} {runs}")).collect();
+                format!(
+                    "{}, the first in run {first}: {}",
+                    count(progress.violations, "failing run"),
+                    checks.join(", ")
+                )
+            }
         };
-        let checks: Vec<&'static str> = find.checks.iter().map(|check| check.name()).collect();
-        let (sentence, wall_s) = (find.sentence.as_str(), self.started.elapsed().as_secs_f64());
-        let (run, faults) = (find.run, explicit.schedule.len());
-        if self.terminal.json {
-            let found = Found { run, checks, sentence, faults, wall_s, replay };
-            return self.terminal.line(&json::line("found", found));
+        text.paragraph(None, format!("{scenario} under {system}, seed {seed}, {how}: {found}"));
+        let time = format!("{simulated_s:.0} simulated s in {wall_s:.1} s ({jobs} at once)");
+        text.row(13, "  runs", format!("{runs}, {inconclusive} inconclusive, {time}"));
+        let corpus = count(progress.corpus, "schedule");
+        text.row(
+            13,
+            "  reached",
+            format!("{features} features, {situation_pairs} of pairs of situations; {corpus} in the corpus"),
+        );
+        if progress.retried > 0 {
+            text.row(
+                13,
+                "  retried",
+                format!("{} overran the watchdog once, and not again", count(progress.retried, "run")),
+            );
         }
-        let Some(replay) = replay else { return Ok(()) };
-        let text = format!("{} with {}: {sentence}", checks.join(", "), count(faults as u64, "fault"));
-        self.terminal.line(&hang(&format!("run {run}: "), &self.terminal.style.plain_text(&text), 2))?;
-        self.terminal.line(&format!("  replay: {replay}"))
-    }
-
-    /// Writes a schedule to a file under which the harness failed, one of the first few.
-    fn tell_mishap(&mut self, news: &News) -> Result<(), Failure> {
-        let News::Mishap(Mishap { run, what, scenario }) = news else { return Ok(()) };
-        self.mishaps += 1;
-        let file = if self.mishaps <= FILES {
-            let path = path(scenario);
-            write_whole(&path, scenario.to_toml())?;
-            Some(path.display().to_string())
-        } else {
-            None
-        };
-        if self.terminal.json {
-            return self.terminal.line(&json::line("mishap", Failed { run: *run, what, file }));
+        if panics + hangs > 0 {
+            text.row(13, "  harness", format!("{}, {}", count(panics, "panic"), count(hangs, "hang")));
         }
-        let Some(file) = file else { return Ok(()) };
-        self.terminal.line(&hang(&format!("run {run}: "), &self.terminal.style.plain_text(what), 2))?;
-        self.terminal.line(&format!("  its schedule: {file}"))
     }
-}
-
-fn path(recorded: &Scenario) -> PathBuf {
-    Path::new(FOLDER).join(file_name(recorded, "-hunt"))
-}
-
-fn text(summary: &Summary, terminal: &Terminal) -> String {
-    let Summary { scenario, system, progress, checks, wall_s, jobs, .. } = summary;
-    let how = if summary.random { "random" } else { "guided" };
-    let found = match summary.first_violation {
-        None if progress.runs == 0 => "nothing was run".to_owned(),
-        None => "nothing failed".to_owned(),
-        Some(first) => {
-            let checks: Vec<String> = checks.iter().map(|(check, runs)| format!("{check} {runs}")).collect();
-            format!("{}, the first in run {first}: {}", count(progress.violations, "failing run"), checks.join(", "))
-        }
-    };
-    let mut lines = vec![hang(&format!("{scenario} under {system}, seed {}, {how}: ", summary.seed), &found, 2)];
-    let mut figure = |name: &str, text: String| lines.push(hang(&format!("  {name:<11}"), &text, 13));
-    figure(
-        "runs",
-        format!(
-            "{}, {} inconclusive, {:.0} simulated s in {wall_s:.1} s ({jobs} at once)",
-            progress.runs, progress.inconclusive, progress.simulated_s
-        ),
-    );
-    figure(
-        "reached",
-        format!(
-            "{} features, {} of pairs of situations; {} in the corpus",
-            progress.features,
-            progress.situation_pairs,
-            count(progress.corpus, "schedule")
-        ),
-    );
-    if progress.retried > 0 {
-        figure("retried", format!("{} overran the watchdog once, and not again", count(progress.retried, "run")));
-    }
-    if progress.panics + progress.hangs > 0 {
-        figure("harness", format!("{}, {}", count(progress.panics, "panic"), count(progress.hangs, "hang")));
-    }
-    terminal.style.plain_text(&(lines.join("\n") + "\n"))
 }

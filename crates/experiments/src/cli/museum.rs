@@ -1,14 +1,15 @@
 //! `schism museum`: bugs of published engines that nobody planted.
 
-use crate::museum::{self, Cure, Exhibit, Report, Step};
+use crate::museum::{self, Cure, Exhibit};
 use clap::{Args, Subcommand};
-use schism::report::json;
 use schism::scenario::suggest::allowed;
 use schism::shrink::Size;
-use schism_cli::Terminal;
-use schism_cli::{Exit, Failure};
-use schism_viewer::style::{Tone, WIDTH, count, hang, seconds, wrap};
-use serde::Serialize;
+use schism_cli::report::{Report, Text};
+use schism_cli::{Exit, Failure, Terminal};
+use schism_viewer::Program;
+use schism_viewer::style::{Tone, count, seconds};
+use serde::{Serialize, Serializer};
+use serde_json::{Value, json};
 
 /// Arguments of `schism museum`.
 #[derive(Args)]
@@ -28,69 +29,55 @@ enum What {
     },
 }
 
-#[derive(Serialize)]
-struct ExhibitLine<'a> {
-    name: &'a str,
-    title: &'a str,
-    engine: &'a str,
-    bad: &'a str,
-    cure: &'a Cure,
-    checks: &'a [String],
-    reports: &'a [Report],
-}
-
-#[derive(Serialize)]
-struct StoryLine<'a> {
-    #[serde(flatten)]
-    exhibit: ExhibitLine<'a>,
-    story: &'a str,
-    system: &'a str,
-    seed: u64,
-    faults: Vec<String>,
-    operations: usize,
-    nodes: usize,
-    duration_ms: u64,
-    certificate: &'a str,
-    steps: &'a [Step],
-    file: String,
-}
-
-#[derive(Serialize)]
-struct Summary {
-    exhibits: usize,
-}
-
 impl Museum {
     /// Prints the list, or one exhibit.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         match &self.what {
-            What::List => list(terminal)?,
+            What::List => {
+                let exhibits = museum::exhibits();
+                exhibits.iter().try_for_each(|exhibit| terminal.report(&ListEntry(exhibit)))?;
+                terminal.report(&ListFooter { exhibits: exhibits.len() })?;
+            }
             What::Show { name } => {
                 let unknown =
                     || Failure::input(format!("there is no exhibit `{name}`; {}", allowed(name, museum::names())));
-                show(&museum::exhibit(name).ok_or_else(unknown)?, terminal)?;
+                terminal.report(&Story(&museum::exhibit(name).ok_or_else(unknown)?))?;
             }
         }
         Ok(Exit::Expected)
     }
 }
 
-fn list(terminal: &mut Terminal) -> Result<(), Failure> {
-    let exhibits = museum::exhibits();
-    if terminal.json {
-        for exhibit in &exhibits {
-            terminal.line(&json::line("exhibit", line(exhibit)))?;
-        }
-        return terminal.line(&json::line("museum", Summary { exhibits: exhibits.len() }));
+/// An exhibit in the list.
+struct ListEntry<'a>(&'a Exhibit);
+
+impl Serialize for ListEntry<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        fields(self.0).serialize(serializer)
     }
-    let width = exhibits.iter().map(|exhibit| exhibit.name().len()).max().unwrap_or(0) + 2;
-    for exhibit in &exhibits {
-        let text = format!("{}: {}", releases(exhibit), exhibit.scenario.title);
-        let text = hang(&format!("{:width$}", exhibit.name()), &text, width);
-        terminal.line(&terminal.style.plain_text(&text))?;
+}
+
+impl Report for ListEntry<'_> {
+    const KIND: &'static str = "exhibit";
+
+    fn describe(&self, text: &mut Text) {
+        let column = museum::names().iter().map(|name| name.len()).max().unwrap_or(0) + 2;
+        text.row(column, self.0.name(), format!("{}: {}", releases(self.0), self.0.scenario.title));
     }
-    terminal.line("\nschism museum show NAME tells what it is.")?;
-    terminal.line("examples/museum/run NAME, in a checkout, shows it fail, and not fail.")
+}
+
+#[derive(Serialize)]
+struct ListFooter {
+    exhibits: usize,
+}
+
+impl Report for ListFooter {
+    const KIND: &str = "museum";
+
+    fn describe(&self, text: &mut Text) {
+        text.line(format!("\n{} museum show NAME tells what it is.", Program::EXPERIMENTS));
+        text.line("examples/museum/run NAME, in a checkout, shows it fail, and not fail.");
+    }
 }
 
 /// The releases, or the systems, that fail and do not.
@@ -104,79 +91,68 @@ fn releases(exhibit: &Exhibit) -> String {
     }
 }
 
-fn line(exhibit: &Exhibit) -> ExhibitLine<'_> {
-    let label = &exhibit.label;
-    ExhibitLine {
-        name: exhibit.name(),
-        title: &exhibit.scenario.title,
-        engine: &label.engine,
-        bad: &label.bad,
-        cure: &label.cure,
-        checks: &exhibit.recorded().verdict.checks,
-        reports: &label.reports,
+/// The JSON fields that the list and the story share.
+fn fields(exhibit: &Exhibit) -> Value {
+    let Exhibit { scenario, label } = exhibit;
+    json!({
+        "name": scenario.name, "title": scenario.title, "engine": label.engine, "bad": label.bad, "cure": label.cure,
+        "checks": exhibit.recorded().verdict.checks, "reports": label.reports,
+    })
+}
+
+/// An exhibit in full.
+struct Story<'a>(&'a Exhibit);
+
+impl Serialize for Story<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (Exhibit { scenario, label }, recorded) = (self.0, self.0.recorded());
+        let Size { operations, nodes, duration_ms, .. } = Size::of(scenario);
+        let mut line = json!({
+            "story": scenario.story.trim(), "system": recorded.system, "seed": recorded.seed, "faults": faults(self.0),
+            "operations": operations, "nodes": nodes, "duration_ms": duration_ms,
+            "certificate": label.certificate.trim(), "steps": label.steps, "file": museum::path(&scenario.name),
+        });
+        if let (Value::Object(line), Value::Object(shared)) = (&mut line, fields(self.0)) {
+            line.extend(shared);
+        }
+        line.serialize(serializer)
     }
 }
 
-fn show(exhibit: &Exhibit, terminal: &mut Terminal) -> Result<(), Failure> {
-    let (label, recorded) = (&exhibit.label, exhibit.recorded());
-    let size = Size::of(&exhibit.scenario);
-    let file = format!("sims/museum/{}.toml", exhibit.name());
-    if terminal.json {
-        let (story, system) = (exhibit.scenario.story.trim(), recorded.system.as_str());
-        let (certificate, steps) = (label.certificate.trim(), &label.steps[..]);
-        let (seed, faults) = (recorded.seed, faults(exhibit));
-        let Size { operations, nodes, duration_ms, .. } = size;
-        let exhibit = line(exhibit);
-        let line = StoryLine {
-            exhibit,
-            story,
-            system,
-            seed,
-            faults,
-            operations,
-            nodes,
-            duration_ms,
-            certificate,
-            steps,
-            file,
+impl Report for Story<'_> {
+    const KIND: &'static str = "label";
+
+    fn describe(&self, text: &mut Text) {
+        let Exhibit { scenario, label } = self.0;
+        let (name, size) = (&scenario.name, Size::of(scenario));
+        text.paragraph(Tone::Strong, format!("{name}: {}", scenario.title));
+        text.paragraph(None, format!("{}.", releases(self.0)));
+        text.prose(&scenario.story);
+        text.line("");
+        let (nodes, operations) = (count(size.nodes as u64, "node"), count(size.operations as u64, "operation"));
+        let schedule = format!("{} for {}", count(size.faults as u64, "fault"), seconds(size.duration_ms * 1_000_000));
+        text.paragraph(
+            None,
+            format!("The run: {nodes} and {operations} under {schedule}; {}.", faults(self.0).join("; ")),
+        );
+        for (number, step) in (1..).zip(&label.steps) {
+            let place = if step.at.is_empty() { String::new() } else { format!("[{}]", step.at) };
+            text.row(4, &format!("{number:>2}."), format!("{} {place}", step.what));
+        }
+        text.line("");
+        text.paragraph(Tone::Bad, format!("{}: {}", self.0.recorded().verdict.checks.join(", "), label.certificate));
+        text.line("");
+        for report in &label.reports {
+            text.entry(None, &format!("{}: ", report.name), &report.address, 2);
+        }
+        let cure = match &label.cure {
+            Cure::Release(good) => format!("not with {} {good}", label.engine),
+            Cure::System(system) => format!("not as system `{system}`"),
         };
-        return terminal.line(&json::line("label", line));
+        let bad = format!("{} {}", label.engine, label.bad);
+        text.paragraph(None, format!("In a checkout, examples/museum/run {name} shows it with {bad}, and {cure}."));
+        text.line(format!("File: {}", museum::path(name)));
     }
-    let style = terminal.style;
-    let mut text =
-        style.paint(Tone::Strong, &wrap(&format!("{}: {}", exhibit.name(), exhibit.scenario.title), WIDTH, 2));
-    text += &format!("\n{}\n", wrap(&format!("{}.", releases(exhibit)), WIDTH, 2));
-    for paragraph in exhibit.scenario.story.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty()) {
-        text += &format!("\n{}\n", wrap(paragraph, WIDTH, 0));
-    }
-    let run = format!(
-        "{} and {} under {} for {}; {}.",
-        count(size.nodes as u64, "node"),
-        count(size.operations as u64, "operation"),
-        count(size.faults as u64, "fault"),
-        seconds(size.duration_ms * 1_000_000),
-        faults(exhibit).join("; ")
-    );
-    text += &format!("\n{}\n", hang("The run: ", &run, 2));
-    for (number, step) in (1..).zip(&label.steps) {
-        let place = if step.at.is_empty() { String::new() } else { format!(" [{}]", step.at) };
-        text += &format!("{}\n", hang(&format!("{number:>2}. "), &format!("{}{place}", step.what.trim()), 4));
-    }
-    let checks = recorded.verdict.checks.join(", ");
-    let certificate = wrap(&format!("{checks}: {}", label.certificate.trim()), WIDTH, 2);
-    text += &format!("\n{}\n", style.paint(Tone::Bad, &certificate));
-    text.push('\n');
-    for report in &label.reports {
-        text += &format!("{}\n", hang(&format!("{}: ", report.name), &report.address, 2));
-    }
-    let cure = match &label.cure {
-        Cure::Release(good) => format!("not with {} {good}", label.engine),
-        Cure::System(system) => format!("not as system `{system}`"),
-    };
-    let again =
-        format!("examples/museum/run {} shows it with {} {}, and {cure}.", exhibit.name(), label.engine, label.bad);
-    text += &format!("{}\n{}\n", wrap(&again, WIDTH, 2), hang("File: ", &file, 2));
-    terminal.print(&style.plain_text(&text))
 }
 
 /// The faults of the recorded run, in words.

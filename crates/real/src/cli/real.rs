@@ -6,11 +6,10 @@ use super::{make, named, outages};
 use crate::{Disks, Loss, Punctuality, Real};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use schism::report::json;
-use schism::report::outcome;
 use schism::report::page::page;
 use schism::rng::seeds::Seeds;
 use schism::run;
-use schism_cli::report::comparison;
+use schism_cli::report::comparison::ComparisonReport;
 use schism_cli::report::timeline;
 use schism_cli::unwritten::Unwritten;
 use schism_cli::{Exit, Failure, OneSeed, ScenarioArgs, Terminal, comparison_exit, recordings};
@@ -177,12 +176,9 @@ impl One {
         let real = make(&self.scenario.options(), &scenario, &what, seed, self.loss, terminal)?;
         let done = &real.run;
         let mut unwritten = Unwritten::default();
-        if !terminal.json {
-            terminal.print(&outcome::outcome(&done.outcome, terminal.style))?;
-            if self.timeline {
-                let picture = timeline::timeline(std::slice::from_ref(done), terminal.style);
-                terminal.print(&format!("\n{picture}"))?;
-            }
+        terminal.report(&done.outcome)?;
+        if self.timeline && !terminal.json {
+            terminal.print(&format!("\n{}", timeline::timeline(std::slice::from_ref(done), terminal.style)))?;
         }
         remark(&real, terminal)?;
         if let Some(path) = &self.html {
@@ -193,7 +189,6 @@ impl One {
             unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
         }
         if terminal.json {
-            terminal.line(&json::outcome(&done.outcome))?;
             real.disks.iter().try_for_each(|disks| terminal.line(&json::line("disks", disks)))?;
         }
         Ok(unwritten.exit(done.outcome.verdict.into()))
@@ -216,13 +211,7 @@ impl Several {
         }
         let compared = run::compare::judge(&scenario, runs);
         let mut unwritten = Unwritten::default();
-        if terminal.json {
-            for line in json::comparison(&compared) {
-                terminal.line(&line)?;
-            }
-        } else {
-            terminal.print(&comparison::comparison(&compared, self.verbose, terminal.style))?;
-        }
+        terminal.report(&ComparisonReport { comparison: &compared, verbose: self.verbose })?;
         if let Some(path) = &self.html {
             let names: Vec<String> = self.subjects.iter().map(|name| recordings::portable(name)).collect();
             let of = recordings::portable(&self.scenario.scenario);

@@ -1,8 +1,9 @@
 //! The kinds of fault: as a list for a terminal, and as the table of `docs/FAULTS.md`.
 
-use crate::fault::kind::{Description, Drawn};
-use crate::fault::kinds::FaultKind;
-use schism_viewer::style::{Style, WIDTH, hang, wrap};
+use super::model::{Report, Text};
+use schism::fault::kind::{Description, Drawn};
+use schism::fault::kinds::{Entry, FaultKind};
+use schism_viewer::style::wrap;
 
 /// Where the table begins in a document.
 const BEGIN: &str = "<!-- made by `cargo run -- list --faults --markdown docs/FAULTS.md` -->\n";
@@ -11,17 +12,15 @@ const END: &str = "<!-- end of what is made -->\n";
 /// Columns of the document.
 const COLUMNS: usize = 120;
 
-/// For a terminal: each kind with what happens, its fields, and whether the nemesis chooses it.
-pub fn text(style: Style) -> String {
-    let width = FaultKind::NAMES.iter().map(|name| name.len()).max().unwrap_or(0) + 2;
-    let entry = |sort: &Description| {
-        let fields: Vec<String> = sort.fields.iter().map(|field| format!("{}: {}", field.name, field.words)).collect();
-        let told = format!("{}. Fields: {}.", sort.does, fields.join("; "));
-        hang(&format!("{:width$}", sort.name), &told, width) + "\n"
-    };
-    let list: String = FaultKind::DESCRIPTIONS.iter().map(entry).collect();
-    let end = wrap("docs/FAULTS.md says more, and what the nemesis makes of them.", WIDTH, 0);
-    style.plain_text(&format!("{list}\n{end}\n"))
+impl Report for Entry {
+    const KIND: &str = "fault_kind";
+
+    fn describe(&self, text: &mut Text) {
+        let Description { name, does, fields, .. } = self.description;
+        let column = FaultKind::NAMES.iter().map(|name| name.len()).max().unwrap_or(0) + 2;
+        let fields: Vec<String> = fields.iter().map(|field| format!("{}: {}", field.name, field.words)).collect();
+        text.row(column, name, format!("{does}. Fields: {}.", fields.join("; ")));
+    }
 }
 
 fn row(sort: &Description) -> String {
@@ -42,14 +41,15 @@ fn table() -> String {
     format!("\n{}\n\n{head}{rows}\n", wrap(&roles, COLUMNS, 0))
 }
 
+/// A document lacks the markers of the table.
+#[derive(Debug, PartialEq, thiserror::Error)]
+#[error("there is no place for the table: write the lines\n{BEGIN}{END}where it belongs")]
+pub struct MissingMarkers;
+
 /// A document with its table of faults generated again.
-///
-/// # Errors
-/// If it has no place for the table, in words for people.
-pub fn written(document: &str) -> Result<String, String> {
-    let missing = || format!("there is no place for the table: write the lines\n{BEGIN}{END}where it belongs");
-    let (before, rest) = document.split_once(BEGIN).ok_or_else(missing)?;
-    let (_, after) = rest.split_once(END).ok_or_else(missing)?;
+pub fn written(document: &str) -> Result<String, MissingMarkers> {
+    let (before, rest) = document.split_once(BEGIN).ok_or(MissingMarkers)?;
+    let (_, after) = rest.split_once(END).ok_or(MissingMarkers)?;
     Ok(format!("{before}{BEGIN}{}{END}{after}", table()))
 }
 
@@ -62,14 +62,13 @@ mod tests {
         let made = written(&format!("before\n{BEGIN}as it was\n{END}after\n")).unwrap();
         assert!(made.starts_with("before\n") && made.ends_with("after\n") && !made.contains("as it was"));
         assert_eq!(written(&made).as_ref(), Ok(&made));
-        assert!(written("a page without it").unwrap_err().contains(BEGIN));
+        assert!(written("a page without it").unwrap_err().to_string().contains(BEGIN));
         assert!(FaultKind::DESCRIPTIONS.iter().all(|sort| made.contains(&row(sort))));
     }
 
     #[test]
-    fn the_list_fits_a_terminal() {
-        let text = text(Style::PLAIN);
-        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
-        assert!(FaultKind::NAMES.iter().all(|name| text.lines().any(|line| line.starts_with(name))));
+    fn the_page_has_the_table_that_the_command_writes() {
+        let page = include_str!("../../../../docs/FAULTS.md");
+        assert_eq!(page, written(page).unwrap(), "update it: cargo run -- list --faults --markdown docs/FAULTS.md");
     }
 }
