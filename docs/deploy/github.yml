@@ -1,5 +1,5 @@
-# Copy to .github/workflows/sweep.yml. Every night eight machines sweep new seeds for half an hour each; the seeds that
-# failed once are run again first, every night.
+# Copy to .github/workflows/sweep.yml. Every night eight machines sweep new seeds for an hour at most; the runs that
+# failed once are replayed first, every night.
 name: sweep
 on:
   schedule:
@@ -26,19 +26,19 @@ jobs:
       # The kept failures: small runs that once showed a bug.
       - run: target/release/schism replay sims/regressions
         if: matrix.shard == 1
-      # The commit chooses the seeds, so that each night runs others, and a failure can be run again from its number.
+      # Each workflow run has its own block of a million seeds. Choose a count that the shards finish in time: `merge` fails
+      # if any seed is missing.
       - name: sweep
+        if: ${{ !cancelled() }}
         run: >
-          target/release/schism sweep every-fault --seeds ${{ github.sha }}+1000000 --shard ${{ matrix.shard }}/8 --for 30m
+          target/release/schism sweep every-fault --seeds ${{ github.run_id }}000000+8000 --shard ${{ matrix.shard }}/8 --for 1h
           --max-failures 20 --out part-${{ matrix.shard }}.jsonl --annotations
-        continue-on-error: true
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: part-${{ matrix.shard }}
           path: |
             part-${{ matrix.shard }}.jsonl
-            part-${{ matrix.shard }}.jsonl.pace
             target/schism/*.toml
 
   merge:
@@ -58,12 +58,11 @@ jobs:
         with:
           pattern: part-*
           merge-multiple: true
-      # 2 is a range of seeds that time did not let finish, which is what --for is for.
-      - run: |
-          code=0
-          target/release/schism sweep merge part-*.jsonl --out all.jsonl --signatures --html campaign.html --junit junit.xml --markdown summary.md --annotations || code=$?
-          cat summary.md >> "$GITHUB_STEP_SUMMARY"
-          if [ "$code" != 2 ]; then exit "$code"; fi
+      # Exits with 1 for a violation, and with 2 if a shard or a seed is missing.
+      - run: >
+          target/release/schism sweep merge part-*.jsonl --out all.jsonl --junit junit.xml --markdown summary.md --annotations
+      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
+        if: always()
       - uses: actions/upload-artifact@v4
         if: always()
         with:
@@ -71,4 +70,3 @@ jobs:
           path: |
             all.jsonl
             junit.xml
-            campaign*.html

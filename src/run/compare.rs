@@ -13,7 +13,7 @@ use crate::check::CheckName;
 use crate::history::{Operation, Status};
 use crate::kv::{self, Op};
 use crate::run::System;
-use crate::scenario::{AvailabilityBound, Expectation, Safety, Scenario, materialise};
+use crate::scenario::{AvailabilityBound, Expectation, Safety, Scenario, Tolerance, materialise};
 use crate::trace::What;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -214,6 +214,13 @@ impl Seen {
     }
 }
 
+/// The known limitations that a scenario declares for `system`, or, if it does not mention that system, for the one whose
+/// promises it makes.
+pub fn tolerance<'a>(scenario: &'a Scenario, system: &str) -> Option<&'a Tolerance> {
+    let promised = || scenario.expect.get(system.parse::<System>().ok()?.promises_as());
+    scenario.expect.get(system).or_else(promised)?.tolerate.as_ref()
+}
+
 /// Each way in which an outcome is not what its scenario expects of the system, as a sentence. A system
 /// that the scenario does not mention is expected to be safe and live.
 pub fn unmet(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
@@ -243,7 +250,7 @@ pub fn unmet(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     }
     let mut found = outcome.violations.iter().filter(|found| found.check == CheckName::ConnectedMajority);
     match (expected.strands_majority, found.next()) {
-        (false, Some(found)) if expected.tolerate.as_ref().is_none_or(|known| known.unavailable_percent == 0) => {
+        (false, Some(found)) if tolerance(scenario, system).is_none_or(|known| known.unavailable_percent == 0) => {
             unmet.push(format!("{system} was to serve under faults, but: {}", found.certificate.sentence));
         }
         (true, None) => unmet.push(format!("{system} was to leave a connected majority unserved, but did not")),
@@ -389,6 +396,17 @@ mod tests {
         assert_eq!(missed(&scenario, &runs[0]), "");
         runs[0].outcome.availability.pop();
         assert!(missed(&scenario, &runs[0]).contains("no operation was offered at east"));
+    }
+
+    #[test]
+    fn a_known_limitation_covers_systems_that_make_the_same_promises() {
+        let mut scenario = sample::scenario();
+        let mut outcome = sample::run(&scenario, "raft-memory", 7).outcome;
+        outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate: Certificate::default() });
+        assert_eq!(unmet(&scenario, &outcome).len(), 1);
+        let known = Tolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
+        scenario.expect.get_mut("raft").unwrap().tolerate = Some(known);
+        assert_eq!(unmet(&scenario, &outcome), Vec::<String>::new());
     }
 
     #[test]

@@ -30,6 +30,7 @@ use crate::scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::{FileFailurePersistence, RngSeed, TestCaseResult, contextualize_config};
+use schism_viewer::Program;
 use std::path::Path;
 
 /// A partition of the nodes into two groups. Clients still reach every node.
@@ -139,7 +140,7 @@ pub fn assume_conclusive(run: &Run) -> TestCaseResult {
 pub fn failure(run: &Run, message: &str, path: &Path) -> TestCaseError {
     let file = path.display();
     TestCaseError::fail(match recording::save(run, path) {
-        Ok(()) => format!("{message}\nreplay: schism replay {file}\nin a checkout: cargo run -- replay {file}\n"),
+        Ok(()) => format!("{message}\nreplay: {}\n", Program::SCHISM.suggest(&format!("replay {file}"))),
         Err(error) => format!("{message}\nthe run could not be recorded in {file}: {error}"),
     })
 }

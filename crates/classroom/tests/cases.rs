@@ -21,7 +21,7 @@ fn a_case_tells_what_was_asked_for_and_judges_the_cause_before_it_asks_for_a_cur
     assert!(
         asked
             .out
-            .ends_with("Name the cause with: cargo classroom lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
+            .ends_with("Name the cause with: schism-classroom lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
     );
     let case = case("service-is-slow").unwrap().told(0);
     let (one, other) = (cause(&case, false), cause(&case, true));

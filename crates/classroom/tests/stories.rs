@@ -399,7 +399,7 @@ fn a_story_of_ones_own_is_run_by_its_path() {
     let own = run(&folder, "lesson own.toml --reveal --format json", 0).last();
     assert_ne!(own["digest"], run(&folder, "lesson retry-storm --reveal --format json", 0).last()["digest"]);
     let answered = run(&folder, "lesson own.toml --answer 0,a,a", 0).out;
-    assert!(answered.contains("All measurements: cargo classroom lesson own.toml --seed 0 --reveal"), "{answered}");
+    assert!(answered.contains("All measurements: schism-classroom lesson own.toml --seed 0 --reveal"), "{answered}");
     folder.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = \"2 s\""));
     let line = text.lines().position(|line| line == "stall_s = 2.0").unwrap() + 1;
     let ran = run(&folder, "lesson own.toml", 65);
@@ -467,13 +467,13 @@ mod chapters {
 
     #[test]
     fn show_what_the_lesson_prints() {
-        let folder = Folder::new();
+        let folder = Folder::checkout();
         catalogue().iter().for_each(|story| shown(&format!("{}.md", story.name), &command(story), &folder));
     }
 
     #[test]
     fn show_what_the_case_prints() {
-        let folder = Folder::new();
+        let folder = Folder::checkout();
         for case in cases() {
             let case = case.told(SEED);
             let letter = letter_of(&case.causes, |cause| cause.right);

@@ -12,6 +12,7 @@ use schism::report::page::page;
 use schism::run::System;
 use schism::run::{Comparison, Simulator, compare};
 use schism::scenario::Scenario;
+use schism_viewer::Program;
 use std::path::Path;
 
 /// Arguments of `schism compare`.
@@ -55,7 +56,7 @@ impl Compare {
         }
         terminal.report(&ComparisonReport { comparison: &compared, verbose: self.verbose })?;
         if let Some(path) = &self.html {
-            let command = format!("{} {}", recordings::program_name(), self.again(seed, scenario.simulator()));
+            let command = format!("{} {}", Program::current(), self.again(seed, scenario.simulator()));
             let page = page(&compared.runs, Some(&compared), &command);
             unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
         }

@@ -5,38 +5,55 @@ use super::exit::{Exit, Failure};
 use super::recordings::quoted;
 use super::terminal::Terminal;
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand};
+use schism_viewer::Program;
+use schism_viewer::style::hang;
 
-/// The commands that crates add, each with the alias that runs it (`.cargo/config.toml`).
-const COMMANDS: [(&str, &str); 8] = [
-    ("lesson", "classroom lesson"),
-    ("lab", "classroom lab"),
-    ("hunt", "experiments hunt"),
-    ("table", "experiments table"),
-    ("bugs", "experiments bugs"),
-    ("museum", "experiments museum"),
-    ("course", "nodes course"),
-    ("real", "real"),
+/// The commands that crates add, each with its program.
+const COMMANDS: [(&str, Program); 8] = [
+    ("lesson", Program::CLASSROOM),
+    ("lab", Program::CLASSROOM),
+    ("hunt", Program::EXPERIMENTS),
+    ("table", Program::EXPERIMENTS),
+    ("bugs", Program::EXPERIMENTS),
+    ("museum", Program::EXPERIMENTS),
+    ("course", Program::NODES),
+    ("real", Program::REAL),
 ];
 
-/// Where systems are that this program does not have.
-pub const SYSTEMS: &str =
-    "\n  Other engines and planted bugs are in `cargo experiments`, programs in any\n  language in `cargo nodes`.";
+/// Where systems are that this program does not have, on lines of its own.
+pub fn systems() -> String {
+    let (engines, programs) = (Program::EXPERIMENTS.suggest(""), Program::NODES.suggest(""));
+    let text = format!("Other engines and planted bugs are in {engines}, programs in any language in {programs}.");
+    format!("\n{}", hang("  ", &text, 2))
+}
+
+/// The other programs, for `--help`.
+pub fn programs() -> String {
+    format!(
+        "More commands have programs of their own:\n  lessons, a playground: {}\n  engines, bugs: {}\n  \
+         any language, a course: {}\n  real processes: {}",
+        Program::CLASSROOM.suggest(""),
+        Program::EXPERIMENTS.suggest(""),
+        Program::NODES.suggest(""),
+        Program::REAL.suggest("real")
+    )
+}
 
 /// What follows the name of the command.
 const ARGUMENTS: &str = "arguments";
 
 /// A command that this program does not have.
 pub struct Elsewhere {
-    /// What to type instead.
-    cargo: String,
+    program: Program,
+    arguments: String,
 }
 
 impl FromArgMatches for Elsewhere {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Elsewhere, clap::Error> {
         let (name, matches) = matches.subcommand().expect("a command is required");
-        let (_, alias) = COMMANDS.iter().find(|(command, _)| *command == name).expect("the parser knows no others");
+        let &(_, program) = COMMANDS.iter().find(|(command, _)| *command == name).expect("the parser knows no others");
         let words = matches.get_many::<String>(ARGUMENTS).unwrap_or_default().map(|word| format!(" {}", quoted(word)));
-        Ok(Elsewhere { cargo: format!("cargo {alias}{}", words.collect::<String>()) })
+        Ok(Elsewhere { program, arguments: format!("{name}{}", words.collect::<String>()) })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -63,9 +80,8 @@ impl Subcommand for Elsewhere {
 
 impl More for Elsewhere {
     fn run(self, _terminal: &mut Terminal) -> Result<Exit, Failure> {
-        Err(Failure::Usage(format!(
-            "this has a program of its own, which is built when it is first used:\n\n  {}\n",
-            self.cargo
-        )))
+        let install = self.program.install_command().map_or(String::new(), |install| format!("  {install}\n"));
+        let command = self.program.command(&self.arguments);
+        Err(Failure::Usage(format!("this command has a program of its own:\n\n{install}  {command}\n")))
     }
 }

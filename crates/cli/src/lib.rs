@@ -72,7 +72,7 @@ mod worker;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use schism::run::{Options, Simulator, System};
+use schism::run::{Options, Simulator, System, subject};
 use schism::scenario::suggest::allowed;
 use schism::scenario::{Scenario, SubjectProgram};
 use schism_viewer::style::hang;
@@ -98,7 +98,8 @@ pub trait More: Subcommand {
 
 /// A consensus testbed and a classroom of network failures: one seed, two systems, one verdict.
 #[derive(Parser)]
-#[command(name = "schism", version, after_help = AFTER_HELP, max_term_width = schism_viewer::style::WIDTH)]
+#[command(name = "schism", version, max_term_width = schism_viewer::style::WIDTH)]
+#[command(after_help = format!("{AFTER_HELP}\n{}", elsewhere::programs()))]
 struct Cli<M: More> {
     #[command(subcommand)]
     command: Command<M>,
@@ -112,10 +113,7 @@ count, or 17+500.
 Exit codes: 0 as expected, 1 a violation, 2 inconclusive, 64 usage, 65 bad input
 file, 70 nondeterminism or a fault of the harness.
 SCHISM_LOG=info (or a filter such as openraft=debug) writes logs to stderr;
-NO_COLOR turns colour off.
-More commands have programs of their own, which are built when they are first
-used: cargo classroom (lessons, a playground), cargo experiments (engines, bugs,
-searches), cargo nodes (any language, a course), cargo real (real processes).";
+NO_COLOR turns colour off.";
 
 #[derive(Subcommand)]
 enum Command<M: More> {
@@ -203,7 +201,7 @@ pub fn options(check_steps: Option<u64>) -> Options {
 }
 
 /// The `--sim` option.
-#[derive(Args, Clone, Copy, Default)]
+#[derive(Args, Clone, Copy)]
 pub struct SimArg {
     /// The simulator [default: the one that the file names or was recorded on, or else turmoil].
     #[arg(long, value_parser = simulator_parser())]
@@ -218,11 +216,13 @@ impl SimArg {
     /// Sets the simulator of `scenario` for these systems.
     ///
     /// # Errors
-    /// If turmoil is requested for a program.
+    /// If turmoil is requested for a system that cannot run on it.
     pub fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, Failure> {
-        let simulator = match (self.sim, systems.iter().find(|system| system.program().is_some())) {
-            (Some(Simulator::Turmoil), Some(program)) => {
-                return Err(Failure::Usage(format!("`{program}` is a program and cannot run on turmoil: omit --sim")));
+        // Whether a cluster can use turmoil does not depend on the seed.
+        let needs_fast = |system: &&System| !subject(&scenario, **system, 0).cluster.runs_on_turmoil();
+        let simulator = match (self.sim, systems.iter().find(needs_fast)) {
+            (Some(Simulator::Turmoil), Some(system)) => {
+                return Err(Failure::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));
             }
             (Some(simulator), _) => simulator,
             (None, Some(_)) => Simulator::Fast,
@@ -258,7 +258,7 @@ impl Which {
 /// The system that a recorded run names.
 fn recorded_system(name: &str) -> Result<System, Failure> {
     let unknown =
-        |_| Failure::input(format!("it was recorded with `{name}`, which is no system here{}", elsewhere::SYSTEMS));
+        |_| Failure::input(format!("it was recorded with `{name}`, which is no system here{}", elsewhere::systems()));
     System::named(name).map_err(unknown)
 }
 
@@ -300,7 +300,7 @@ impl Jobs {
 fn parse_system(text: &str) -> Result<System, String> {
     System::named(text).map_err(|error| match text.contains(':') {
         true => error,
-        false => unknown("system", text, System::names()) + elsewhere::SYSTEMS,
+        false => unknown("system", text, System::names()) + &elsewhere::systems(),
     })
 }
 

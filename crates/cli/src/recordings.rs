@@ -6,6 +6,7 @@ use schism::report::recording::{self, RecordedTrace};
 use schism::rng;
 use schism::run::{Run, Simulator};
 use schism::scenario::{Explicit, Scenario};
+use schism_viewer::Program;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -85,26 +86,19 @@ pub fn portable(scenario: &str) -> String {
     quoted(name.unwrap_or(scenario))
 }
 
-/// The name of this program: crates that add commands have programs of their own.
-pub fn program_name() -> &'static str {
-    static NAME: OnceLock<Option<String>> = OnceLock::new();
-    let name = NAME.get_or_init(|| Some(Path::new(&std::env::args_os().next()?).file_stem()?.to_str()?.to_owned()));
-    name.as_deref().unwrap_or("schism")
-}
-
 /// The command that runs one seed, as it can be pasted into a shell. `scenario` must be quoted already.
 pub fn run_command(scenario: &str, system: &str, seed: u64, simulator: Simulator) -> String {
-    format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", program_name(), quoted(system))
+    format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", Program::current(), quoted(system))
 }
 
 /// The command that replays a recording, as it can be pasted into a shell.
 pub fn replay_command(path: &Path) -> String {
-    format!("{} replay {}", program_name(), quoted(&path.display().to_string()))
+    format!("{} replay {}", Program::current(), quoted(&path.display().to_string()))
 }
 
 /// The command that shrinks a recording.
 pub fn shrink_command(path: &Path) -> String {
-    format!("{} shrink {}", program_name(), quoted(&path.display().to_string()))
+    format!("{} shrink {}", Program::current(), quoted(&path.display().to_string()))
 }
 
 /// A word for a shell: quoted only where it must be.

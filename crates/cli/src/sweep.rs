@@ -5,7 +5,7 @@ use super::extent::Extent;
 use super::findings::{Expect, Found, Trouble, recall};
 use super::interrupt::Interrupt;
 use super::isolation::{Done, FILES, Isolation, NoRun, Place, Sample};
-use super::recordings::{self, FOLDER, build, program_name, quoted, run_command};
+use super::recordings::{self, FOLDER, build, quoted, run_command};
 use super::reports::Reports;
 use super::sweep_log::SweepLog;
 use super::terminal::Terminal;
@@ -20,9 +20,11 @@ use schism::report::recording;
 use schism::rng::seeds::Seeds;
 use schism::run::Outcome;
 use schism::run::System;
+use schism::run::compare::tolerance;
 use schism::scenario::Scenario;
 use schism::sweep::{Fate, Next, Pool, sweep_as_they_end};
 use schism::trace::digest;
+use schism_viewer::Program;
 use schism_viewer::style::count;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -179,14 +181,13 @@ impl Sweep {
     }
 
     fn header(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Header {
-        let expected = scenario.expect.get(system.name()).or_else(|| scenario.expect.get(system.promises_as()));
         Header {
             scenario: scenario.name.clone(),
             scenario_digest: digest::of(&scenario.to_toml()),
             argument: self.subject.scenario.clone(),
             system: system.name().into(),
             sim: scenario.simulator(),
-            tolerate: expected.and_then(|expected| expected.tolerate.clone()),
+            tolerate: tolerance(scenario, system.name()).cloned(),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.subject.options().budget.steps,
@@ -317,5 +318,5 @@ fn resume_command() -> String {
     if !words.iter().any(|word| word == "--resume") {
         words.push("--resume".into());
     }
-    format!("{} {}", program_name(), words.join(" "))
+    format!("{} {}", Program::current(), words.join(" "))
 }

@@ -84,8 +84,8 @@ fn a_file_without_label_or_run_is_refused() {
 
 #[test]
 fn each_exhibit_has_the_name_of_its_file_and_says_what_it_does() {
-    let on_disk = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sims/museum")).unwrap().count();
-    assert_eq!(exhibits().len(), on_disk, "each file of sims/museum is in the list");
+    let on_disk = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/museum")).unwrap().count();
+    assert_eq!(exhibits().len(), on_disk, "each file of museum/ is in the list");
     schism_experiments::systems::register();
     for exhibit in exhibits() {
         let name = exhibit.name();

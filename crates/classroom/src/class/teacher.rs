@@ -15,6 +15,7 @@ use qrcode::QrCode;
 use qrcode::render::svg;
 use schism::report::page::page;
 use schism::run::compare::judge;
+use schism_viewer::Program;
 use schism_viewer::page::escaped;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -188,7 +189,7 @@ async fn runs(State(shared): State<Arc<Shared>>) -> Response {
     let html = tokio::task::spawn_blocking(move || {
         let scenario = &runs.first()?.scenario;
         let comparison = (runs.len() > 1).then(|| judge(scenario, runs.to_vec()));
-        Some(page(&runs, comparison.as_ref(), &format!("schism replay {}.toml", scenario.name)))
+        Some(page(&runs, comparison.as_ref(), &format!("{} replay {}.toml", Program::CLASSROOM, scenario.name)))
     });
     match html.await {
         Ok(Some(html)) => typed("text/html", html),

@@ -9,6 +9,7 @@ use clap::Args;
 use schism::report::json;
 use schism::run::life::Life;
 use schism_cli::{Exit, Failure, Terminal};
+use schism_viewer::Program;
 use schism_viewer::style::{Style, Tone, WIDTH, hang, wrap};
 use serde::Serialize;
 use std::io::{BufRead, IsTerminal};
@@ -118,7 +119,7 @@ impl Session<'_> {
         let Steps { ask, cause, .. } = self.steps;
         let numbers: Vec<String> = ask.iter().map(usize::to_string).collect();
         let asked = if numbers.is_empty() { "1,2".into() } else { numbers.join(",") };
-        let command = format!("cargo classroom lesson {} --seed {} --ask {asked}", self.case.name, self.seed);
+        let command = format!("{} lesson {} --seed {} --ask {asked}", Program::CLASSROOM, self.case.name, self.seed);
         match (cause, ask.is_empty()) {
             (Some(cause), _) => format!("Decide with: {command} --cause {cause} --cure a"),
             (None, true) => format!("Ask with: {command}"),

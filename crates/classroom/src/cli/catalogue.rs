@@ -4,6 +4,7 @@ use crate::stories;
 use crate::stories::case;
 use schism::report::json;
 use schism_cli::{Exit, Failure, Terminal};
+use schism_viewer::Program;
 use schism_viewer::style::hang;
 use serde::Serialize;
 
@@ -42,10 +43,11 @@ pub fn list(terminal: &mut Terminal) -> Result<Exit, Failure> {
     table(lessons.iter().map(|story| (&*story.name, &*story.title)), terminal)?;
     terminal.line("\nCases, to be solved from evidence:")?;
     table(cases.iter().map(|case| (&*case.name, &*case.title)), terminal)?;
-    terminal.line(
-        "\ncargo classroom lesson NAME tells a lesson or a case and asks;\n\
+    terminal.line(&format!(
+        "\n{} lesson NAME tells a lesson or a case and asks;\n\
          with --reveal, a lesson shows what happens at once.",
-    )?;
+        Program::CLASSROOM
+    ))?;
     Ok(Exit::Expected)
 }
 

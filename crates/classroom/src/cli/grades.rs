@@ -14,6 +14,7 @@ use schism::trace::digest::Digest;
 use schism_cli::recordings;
 use schism_cli::unwritten::Unwritten;
 use schism_cli::{Exit, Failure, Terminal};
+use schism_viewer::Program;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -89,7 +90,8 @@ impl Grade {
         if files.is_empty() {
             let folder = self.folder.display();
             return Err(Failure::input(format!(
-                "{folder} holds no .json file; `cargo classroom lesson NAME --student ID` writes one"
+                "{folder} holds no .json file; `{} lesson NAME --student ID` writes one",
+                Program::CLASSROOM
             )));
         }
         let lessons: BTreeMap<String, StoryFile> =
@@ -118,7 +120,7 @@ impl Grade {
         let answers: Vec<class::HandedIn> = rows.iter().map(handed_in).collect();
         let folder = recordings::portable(&self.folder.display().to_string());
         let in_order: Vec<&StoryFile> = stories::list::names().iter().filter_map(|name| lessons.get(*name)).collect();
-        class::page(&in_order, &answers, &format!("cargo classroom lesson grade {folder} --html FILE"))
+        class::page(&in_order, &answers, &format!("{} lesson grade {folder} --html FILE", Program::CLASSROOM))
     }
 
     fn shown(&self, file: &Path) -> String {

@@ -24,6 +24,7 @@ use schism::trace::digest::Digest;
 use schism_cli::recordings::{portable, write_page};
 use schism_cli::unwritten::Unwritten;
 use schism_cli::{Exit, Failure, OneSeed, Terminal};
+use schism_viewer::Program;
 use schism_viewer::style::{Style, Tone, WIDTH, hang, wrap};
 use serde::Serialize;
 use std::io::{BufRead, IsTerminal};
@@ -181,7 +182,8 @@ impl Lesson {
             if !terminal.json {
                 let who = student.as_ref().map_or(format!("--seed {seed}"), |student| format!("--student {student}"));
                 let (name, example) = (portable(name), story.lesson.example());
-                terminal.line(&format!("\nAnswer with: cargo classroom lesson {name} {who} --answer {example}"))?;
+                terminal
+                    .line(&format!("\nAnswer with: {} lesson {name} {who} --answer {example}", Program::CLASSROOM))?;
             }
             return Ok(Exit::Expected);
         }
@@ -189,7 +191,7 @@ impl Lesson {
         if let (Some(path), Some(student), Some(answer)) = (&file, student, &answer) {
             hand_in(&HandedIn::new(story, student, seed, answer.clone(), compared.digest()), path)?;
         }
-        let again = format!("cargo classroom lesson {} --seed {seed} --reveal", portable(name));
+        let again = format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable(name));
         self.reveal(story, &compared, answer.as_deref(), (file.as_deref(), &again), terminal)?;
         let mut unwritten = Unwritten::default();
         if let Some(path) = html {
@@ -207,7 +209,8 @@ impl Lesson {
             let path = path.display();
             return Err(Failure::Usage(format!(
                 "{path} holds an answer already, and the first one counts; to look again: \
-                 cargo classroom lesson {} --seed {} --reveal",
+                 {} lesson {} --seed {} --reveal",
+                Program::CLASSROOM,
                 portable(name),
                 seed_of(student, &story.name)
             )));
@@ -283,7 +286,7 @@ fn story(name: &str) -> Result<StoryFile, Failure> {
     }
     let text = bounds::read(path).map_err(|error| Failure::input(format!("{name}: {error}")))?;
     if !is_story(&text) {
-        let help = format!("a scenario is run by: schism compare {}", portable(name));
+        let help = format!("a scenario is run by: {} compare {}", Program::CLASSROOM, portable(name));
         return Err(Failure::input(format!("{name} holds no lesson; {help}")));
     }
     StoryFile::parse(name, &text).map_err(Failure::from)
@@ -293,7 +296,7 @@ fn story(name: &str) -> Result<StoryFile, Failure> {
 fn page_of(name: &str, story: &StoryFile, compared: &Comparison) -> Result<String, Failure> {
     let seed = compared.seed;
     let Some(scenario) = scenario::find(name).map(scenario::Scenario::prefer_fast) else {
-        let command = format!("cargo classroom lesson {} --seed {seed} --reveal", portable(name));
+        let command = format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable(name));
         return Ok(page::page(story, compared, &command));
     };
     let mut systems = System::all();

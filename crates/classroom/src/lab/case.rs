@@ -13,6 +13,7 @@ use schism::report::json;
 use schism::report::lives::Lives;
 use schism::scenario::suggest::allowed;
 use schism::trace::digest::Digest;
+use schism_viewer::Program;
 use serde::{Deserialize, Serialize};
 
 /// A case, what was asked for, and what was decided.
@@ -149,7 +150,7 @@ fn command(asked: &Asked, seed: u64) -> String {
         letter.as_ref().map_or(String::new(), |letter| format!(" --{name} {letter}"))
     };
     let decided = option("cause", &asked.cause) + &option("cure", &asked.cure);
-    format!("cargo classroom lesson {} --seed {seed}{ask}{decided}", asked.case)
+    format!("{} lesson {} --seed {seed}{ask}{decided}", Program::CLASSROOM, asked.case)
 }
 
 #[cfg(test)]

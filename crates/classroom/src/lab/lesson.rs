@@ -14,6 +14,7 @@ use crate::stories::list::names;
 use crate::stories::question::Judged;
 use crate::stories::{Comparison, StoryFile, catalogue, compare_in_turn, find};
 use schism::trace::digest::Digest;
+use schism_viewer::Program;
 use serde::{Deserialize, Serialize};
 
 /// A lesson, and the seed of its runs.
@@ -206,7 +207,7 @@ fn marked(asked: &Asked, story: &StoryFile, answer: Vec<String>, compared: Compa
         moral: paragraphs(&story.lesson.moral),
         film: story.lesson.film.clone(),
         digest,
-        command: format!("cargo classroom lesson {} {who} --answer {given}", story.name),
+        command: format!("{} lesson {} {who} --answer {given}", Program::CLASSROOM, story.name),
         file: file.map(|file| File { name: file.file_name(), text: file.text() }),
         target: target(),
         claims: compared.claims,

@@ -111,6 +111,14 @@ impl Folder {
         folder
     }
 
+    /// A folder with the cargo aliases of the repository, so that hints are those of a checkout.
+    pub fn checkout() -> Folder {
+        let folder = Folder::new();
+        std::fs::create_dir(folder.path(".cargo")).unwrap();
+        folder.write(".cargo/config.toml", include_str!("../../../../.cargo/config.toml"));
+        folder
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }

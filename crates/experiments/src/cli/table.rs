@@ -9,12 +9,13 @@ use schism::report::json;
 use schism::rng::seeds::{SEEDS, Seeds};
 use schism::run::{Options, run};
 use schism_cli::{Exit, Failure, Jobs, Terminal};
+use schism_viewer::Program;
 use std::path::PathBuf;
 
 /// Arguments of `schism table`.
 #[derive(Args)]
 pub struct TableOf {
-    /// The file that says which systems, which scenarios and which figures; sims/tables/ has some.
+    /// The file that says which systems, which scenarios and which figures; sims/tables/ of the repository has some.
     file: PathBuf,
     /// The seeds of each cell: a range such as 0..5, or a count from 0 [default: as many as the file says].
     #[arg(long, env = SEEDS)]
@@ -48,7 +49,8 @@ impl TableOf {
         if let Some(file) = &self.markdown {
             let seeds = seeds.iter();
             let command = format!(
-                "cargo experiments table {} --seeds {}..{} --markdown {}",
+                "{} table {} --seeds {}..{} --markdown {}",
+                Program::EXPERIMENTS,
                 self.file.display(),
                 seeds.start,
                 seeds.end,

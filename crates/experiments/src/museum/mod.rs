@@ -1,6 +1,6 @@
 //! The museum: bugs that nobody planted, in releases of engines that anybody can download.
 //!
-//! An exhibit is one file in `sims/museum/`: a recorded run, as a shrunk failure is kept, with a table `[exhibit]` that
+//! An exhibit is one file in `crates/experiments/museum/`: a recorded run, as a shrunk failure is kept, with a table `[exhibit]` that
 //! says which release of which crate fails under it and which does not, who reported it upstream, and step by step which
 //! lines of the published source do it. `examples/museum/run` builds the releases and shows one red and the other green.
 //! The engine of this build is not one with the bug, so that here the same file passes.
@@ -14,9 +14,9 @@ use toml::de::DeTable;
 
 macro_rules! exhibits {
     ($($name:literal),* $(,)?) => {
-        /// The files of `sims/museum/`, by name, in the order in which to walk past them.
+        /// The files of `crates/experiments/museum/`, by name, in the order in which to walk past them.
         const EXHIBITS: &[(&str, &str)] =
-            &[$(($name, include_str!(concat!("../../../../sims/museum/", $name, ".toml")))),*];
+            &[$(($name, include_str!(concat!("../../museum/", $name, ".toml")))),*];
     };
 }
 
@@ -52,12 +52,12 @@ impl Exhibit {
             return Err(document.error(
                 0..0,
                 "the table `exhibit` is missing",
-                "write `[exhibit]`, as sims/museum does",
+                "write `[exhibit]`, as the other exhibits do",
             ));
         };
         let label: Label = document.value(table)?;
         let Some(explicit) = &scenario.explicit else {
-            let help = "save a run with `schism run --save`, or shrink one";
+            let help = "save a run with `run --save`, or shrink one";
             return Err(document.error(0..0, "an exhibit is a recorded run, and this file has none", help));
         };
         label.check(explicit).map_err(|(problem, help)| document.error(table.span(), problem, help))?;
@@ -99,8 +99,13 @@ pub fn names() -> Vec<&'static str> {
     EXHIBITS.iter().map(|(name, _)| *name).collect()
 }
 
+/// The file of an exhibit, relative to the top of the repository.
+pub fn path(name: &str) -> String {
+    format!("crates/experiments/museum/{name}.toml")
+}
+
 fn read((name, text): &(&str, &str)) -> Exhibit {
-    let exhibit = Exhibit::parse(&format!("sims/museum/{name}.toml"), text).expect("an exhibit is sound");
+    let exhibit = Exhibit::parse(&path(name), text).expect("an exhibit is sound");
     assert_eq!(exhibit.name(), *name, "an exhibit has the name of its file");
     exhibit
 }

@@ -12,9 +12,9 @@ use clap::{Args, Subcommand};
 use schism::report::json;
 use schism::run::System;
 use schism::scenario::suggest::allowed;
-use schism_cli::recordings::program_name;
 use schism_cli::warn::warn;
 use schism_cli::{Exit, Failure, Jobs, Terminal, load};
+use schism_viewer::Program;
 use schism_viewer::style::{Tone, WIDTH, hang, wrap};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -170,7 +170,7 @@ impl List {
             text.push_str(&format!("{}\n", hang(&format!("{number}. "), &title, 3)));
             text.push_str(&format!("{}\n", hang("   ", &format!("{points} points: {}", trials.join(", ")), 3)));
         }
-        text.push_str(&format!("\nA step in full: {} course list NAME\n", program_name()));
+        text.push_str(&format!("\nA step in full: {} course list NAME\n", Program::NODES));
         terminal.print(&style.plain_text(&text)).map(|()| Exit::Expected)
     }
 }

@@ -10,9 +10,10 @@ use schism::history::visible::{spreadsheet_cell, visible};
 use schism::report::file::write_whole;
 use schism::report::json;
 use schism::run::System;
-use schism_cli::recordings::{program_name, quoted};
+use schism_cli::recordings::quoted;
 use schism_cli::unwritten::Unwritten;
 use schism_cli::{Exit, Failure, Terminal};
+use schism_viewer::Program;
 use schism_viewer::style::{Tone, hang};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -184,7 +185,7 @@ impl Row {
             None => self.reason.map(str::to_owned),
         };
         let hint = self.hint.as_ref().map(|hint| format!("Hint: {hint}"));
-        let again = self.again.as_ref().map(|again| format!("Again: {} run {again}", program_name()));
+        let again = self.again.as_ref().map(|again| format!("Again: {} run {again}", Program::NODES.name()));
         why.filter(|why| !why.is_empty()).into_iter().chain(hint).chain(again).collect()
     }
 

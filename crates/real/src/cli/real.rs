@@ -13,6 +13,7 @@ use schism_cli::report::comparison::ComparisonReport;
 use schism_cli::report::timeline;
 use schism_cli::unwritten::Unwritten;
 use schism_cli::{Exit, Failure, OneSeed, ScenarioArgs, Terminal, comparison_exit, recordings};
+use schism_viewer::Program;
 use std::path::PathBuf;
 
 /// `real`, and its subcommands.
@@ -184,7 +185,7 @@ impl One {
         if let Some(path) = &self.html {
             let scenario = recordings::portable(&self.scenario.scenario);
             let subject = recordings::portable(&self.subject);
-            let command = format!("{} real {scenario} --subject {subject} --seed {seed}", recordings::program_name());
+            let command = Program::REAL.command(&format!("real {scenario} --subject {subject} --seed {seed}"));
             let page = page(std::slice::from_ref(done), None, &command);
             unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
         }
@@ -215,11 +216,8 @@ impl Several {
         if let Some(path) = &self.html {
             let names: Vec<String> = self.subjects.iter().map(|name| recordings::portable(name)).collect();
             let of = recordings::portable(&self.scenario.scenario);
-            let command = format!(
-                "{} real compare {of} --subjects {} --seed {seed}",
-                recordings::program_name(),
-                names.join(",")
-            );
+            let command =
+                Program::REAL.command(&format!("real compare {of} --subjects {} --seed {seed}", names.join(",")));
             let page = page(&compared.runs, Some(&compared), &command);
             unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
         }

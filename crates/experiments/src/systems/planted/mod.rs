@@ -178,11 +178,11 @@ bugs! {
         "A process that starts goes on writing its journal behind a record that was torn, where none looks later.",
         ("etcd #6267", "https://github.com/etcd-io/etcd/pull/6267"),
         hides "A power loss must tear a record of a journal, and the node must start again before the journal is begun anew. \
-            `schism sweep power-loss --system written-behind-torn` sets that up and finds the bug.";
+            `cargo experiments sweep power-loss --system written-behind-torn` sets that up and finds the bug.";
     HeaderBeforeRows = "header-before-rows", Storage, Raft,
         "The header of a new journal may be durable before the rows to which it leads.",
         ("libsql #2200", "https://github.com/tursodatabase/libsql/pull/2200"),
-        hides "The power must go within the few writes with which a journal is begun anew. `schism sweep power-loss --system \
+        hides "The power must go within the few writes with which a journal is begun anew. `cargo experiments sweep power-loss --system \
             header-before-rows` sets that up and finds the bug.";
     SnapshotWithoutSessions = "snapshot-without-sessions", Snapshots, Raft,
         "A snapshot contains the values but not the clients' sessions.",
@@ -205,7 +205,7 @@ bugs! {
     OlderSnapshotKept = "older-snapshot-kept", Snapshots, Raft,
         "A snapshot that a node was building when it installed a newer one takes the newer one's place.",
         ("tsoracle #426", "https://github.com/prisma-risk/tsoracle/pull/426"),
-        hides "A node must be given a snapshot in the moment in which its disk writes one of its own. `schism sweep power-loss \
+        hides "A node must be given a snapshot in the moment in which its disk writes one of its own. `cargo experiments sweep power-loss \
             --system older-snapshot-kept` finds it: snapshots are small and frequent there.";
     SnapshotOfNewestMembers = "snapshot-of-newest-members", Snapshots, Raft,
         "A snapshot has the newest members in the log, committed or not.",
@@ -214,7 +214,7 @@ bugs! {
         "A snapshot that could not be written to the disk counts as installed.",
         ("atomix #1038", "https://github.com/atomix/atomix/issues/1038"),
         hides "The disk must refuse a snapshot that another node has sent, and the power must go before the next one comes. \
-            `schism hunt every-fault --system failed-install-taken` finds it.";
+            `cargo experiments hunt every-fault --system failed-install-taken` finds it.";
     ReplyToWrongRequest = "reply-to-wrong-request", Network, Raft,
         "A reply that arrives after its caller gave up is taken for the answer to the next request.",
         ("redis-py #2624", "https://github.com/redis/redis-py/issues/2624");
@@ -226,7 +226,7 @@ bugs! {
             0.9.24 and 0.9.25 do that).",
         ("openraft #1184", "https://github.com/databendlabs/openraft/issues/1184"),
         hides "The deposed leader must have its successor's entries, a replication task that has not heard of the \
-            successor, and a follower that has not heard of it either. `schism sweep deposed-leader --system \
+            successor, and a follower that has not heard of it either. `cargo experiments sweep deposed-leader --system \
             raft-unfenced` sets that up and finds the bug.";
     VoteIgnoresLog = "vote-ignores-log", Elections, Raft,
         "A voter does not check whether the candidate's log is as up to date as its own.",
@@ -267,7 +267,7 @@ bugs! {
             have been elected.",
         ("tikv #964", "https://github.com/tikv/tikv/issues/964"),
         hides "The leader's clock must run slow by a third or more while the leader is cut off from the others and not from its \
-            clients. `schism sweep clock-drift --system lease-read` sets that up and finds the bug.";
+            clients. `cargo experiments sweep clock-drift --system lease-read` sets that up and finds the bug.";
     StaleLeaderCache = "stale-leader-cache", Reads, Raft,
         "A node looks up whether it leads at most once in two seconds, and answers reads by the cached result.",
         ("redpanda #3800", "https://github.com/redpanda-data/redpanda/pull/3800");
@@ -277,7 +277,7 @@ bugs! {
     LeaseFromAnswer = "lease-from-answer", Reads, Raft,
         "A leader counts the lease by which it reads from the majority's answer instead of its own request.",
         ("sofa-jraft #26", "https://github.com/sofastack/sofa-jraft/pull/26"),
-        hides "It is `lease-read` with a lease that is longer by a round trip, and needs the same. `schism sweep clock-drift \
+        hides "It is `lease-read` with a lease that is longer by a round trip, and needs the same. `cargo experiments sweep clock-drift \
             --system lease-from-answer` finds it.";
     ReadBeforeNoop = "read-before-noop", Reads, Raft,
         "A new leader reads at the commit index that it knows, before it has committed an entry of its own term.",
@@ -286,7 +286,7 @@ bugs! {
         "Reads are answered from a cache that follows applied entries, but not installed snapshots.",
         ("etcd #13883", "https://github.com/etcd-io/etcd/issues/13883"),
         hides "A node must be given a snapshot, lead later, and be asked for a key that was written while it was away and not since; \
-            `every-fault` writes each key several times a second. `schism hunt every-fault --system value-cache-kept` finds it.";
+            `every-fault` writes each key several times a second. `cargo experiments hunt every-fault --system value-cache-kept` finds it.";
     CasOutsideLog = "cas-outside-log", Writes, Raft,
         "A compare-and-set compares with the leader's applied state, and then proposes a plain write.",
         ("nats-server #4320", "https://github.com/nats-io/nats-server/issues/4320");
@@ -321,7 +321,7 @@ bugs! {
         "A primary compares the end of its lease with the time of day, which may be set back.",
         ("hashicorp/raft #108", "https://github.com/hashicorp/raft/issues/108"),
         hides "The primary's clock must be set back in the moment after it was cut off from the other nodes and before its lease is \
-            over. `schism sweep clock-set-back --system lease-by-wall-clock` sets that up and finds the bug.";
+            over. `cargo experiments sweep clock-set-back --system lease-by-wall-clock` sets that up and finds the bug.";
     QuorumOffByOne = "quorum-off-by-one", Writes, Lease,
         "A primary acknowledges what one node fewer than a majority holds.",
         ("async-raft #143", "https://github.com/async-raft/async-raft/pull/143");
