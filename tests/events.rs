@@ -1,8 +1,9 @@
 //! Trace events as text.
 
-use schism::kv::Key;
+use schism::kv::{Key, Tag};
 use schism::trace::*;
 use schism::trace::{LogPosition, MessageId, MessageKind, Role, Scope, What};
+use schism_viewer::columns::variant;
 use schism_viewer::event::*;
 
 /// 200 events among five nodes and two client hosts.

@@ -11,7 +11,7 @@ fn cause(case: &Case, is_right: bool) -> String {
 
 #[test]
 fn a_case_tells_what_was_asked_for_and_judges_the_cause_before_it_asks_for_a_cure() {
-    let folder = Folder::new();
+    let folder = Folder::installed();
     let told = folder.run("lesson service-is-slow");
     assert_eq!(told.code, 0, "{}", told.err);
     assert!(told.out.contains("You have 30 minutes") && !told.out.contains("      > "), "{}", told.out);

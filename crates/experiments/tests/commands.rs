@@ -3,8 +3,11 @@
 #[allow(dead_code, reason = "the tests of each crate use a part")]
 #[path = "../../../crates/cli/tests/cli/folder.rs"]
 mod folder;
+#[path = "../../cli/tests/cli/transcript.rs"]
+mod transcript;
 
 use folder::{Folder, SMALL, missing};
+use transcript::assert_transcript;
 
 /// A nemesis for a scenario of four seconds.
 const FAULTS: &str = r#"
@@ -35,6 +38,7 @@ fn every_line_has_its_promised_fields_and_the_summary_is_last() {
     let hunted = kinds("hunt hunted.toml --system dual-primary --runs 16 --every 8 --jobs 1 --format json");
     assert_eq!(hunted[hunted.len() - 3..], ["reached", "reached", "hunt"]);
     assert_eq!(hunted[0], "found", "it shows in most runs");
+    assert_eq!(kinds("museum show restored-leader --format json"), ["label"]);
     assert_eq!(kinds("museum list --format json").pop().unwrap(), "museum");
 }
 
@@ -59,55 +63,29 @@ fn a_table_has_what_each_system_did_and_fails_if_one_is_less_safe_than_expected(
         of.all(|line| line["found"].as_object().unwrap().is_empty() && line["seeds"] == 2)
     };
     assert!(lines.len() == 4 && safe("raft") && !safe("dual-primary"), "{}", ran.out);
-    let page = folder.read("table.md");
-    assert!(
-        page.starts_with("# Two systems under a cut\n") && page.contains("| `dual-primary` | **forks 2** |"),
-        "{page}"
-    );
-    assert!(
-        page.contains("--seeds 0..2 --markdown table.md") && page.contains("* `dual-primary`: Both sides sell."),
-        "{page}"
-    );
+    snapbox::assert_data_eq!(folder.read("table.md"), snapbox::file!["transcripts/table.md"]);
     folder.write(
         "strict.toml",
         &(SMALL.to_owned() + "[expect.dual-primary]\nsafety = \"holds\"\nbecause = \"It should.\"\n"),
     );
     folder.write("worse.toml", &TABLE.replace("small.toml", "strict.toml"));
-    let (sound, worse) = (folder.run("table table.toml --ascii"), folder.run("table worse.toml --ascii"));
-    assert!(sound.code == 0 && sound.out.contains("forks 2"), "{}", sound.out);
-    assert!(sound.out.lines().all(|line| line.chars().count() <= 80), "{}", sound.out);
-    assert_eq!(worse.code, 1, "{}", worse.out);
+    assert_transcript(&folder, "table");
 }
 
 #[test]
-fn a_table_that_cannot_be_made_says_why() {
+fn a_table_or_a_hunt_that_cannot_be_made_says_why() {
     let folder = Folder::new();
-    for (from, to, why) in [
-        ("\"raft\"", "\"raff\"", "unknown system `raff`"),
-        ("\"harmed\"", "\"harm\"", "unknown variant `harm`"),
-        ("\"small.toml\"", "\"smal.toml\"", "neither a scenario of this name nor such a file"),
-        ("seeds = 2", "seeds = 2\nseed = 3", "unknown field `seed`"),
-    ] {
-        folder.write("table.toml", &TABLE.replacen(from, to, 1));
-        let ran = folder.run("table table.toml");
-        let said = ran.err.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(ran.code == 65 && said.contains(why) && said.contains("table.toml"), "{to}: {}", ran.err);
-    }
-}
-
-#[test]
-fn what_cannot_be_searched_is_a_mistake_of_the_arguments() {
-    let folder = Folder::new();
+    folder.write("system.toml", &TABLE.replace("\"raft\"", "\"raff\""));
+    folder.write("figure.toml", &TABLE.replace("harmed", "harm"));
+    folder.write("scenario.toml", &TABLE.replace("small.toml", "smal.toml"));
+    folder.write("field.toml", &TABLE.replace("seeds = 2", "seeds = 2\nseed = 3"));
     folder.write("recorded.toml", include_str!("../../../sims/regressions/two-sites-cut-dual-primary-1.toml"));
-    for arguments in ["hunt recorded.toml --runs 1", "hunt every-fault --runs 0"] {
-        assert_eq!(folder.run(arguments).code, 64, "{arguments}");
-    }
+    assert_transcript(&folder, "errors");
 }
 
 #[test]
-fn a_hunt_without_a_run_proves_nothing() {
-    let ran = Folder::new().run("hunt small.toml --for 0s");
-    assert!(ran.code == 2 && ran.out.contains("nothing was run"), "{}", ran.out);
+fn a_copy_in_an_empty_directory_has_the_museum_and_names_itself() {
+    assert_transcript(&Folder::installed(), "installed");
 }
 
 #[test]

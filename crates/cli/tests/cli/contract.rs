@@ -1,6 +1,7 @@
 //! Exit codes and JSON lines are what `docs/COMMANDS.md` says.
 
 use super::folder::{BRIEF, Folder, Ran, missing};
+use super::transcript::assert_transcript;
 
 #[test]
 fn every_line_has_its_schema_and_its_promised_fields_and_the_summary_is_last() {
@@ -44,27 +45,14 @@ fn the_exit_code_says_how_it_went() {
     folder.write("future.toml", &BRIEF.replace("version = 1", "version = 99"));
     let unexpected = BRIEF.replace("safety = \"split_brain\"", "safety = \"holds\"");
     folder.write("unexpected.toml", &unexpected);
+    assert_transcript(&folder, "errors");
     for (code, arguments) in [
-        (0, "list"),
-        (0, "--help"),
         (0, "--version"),
         (0, "run brief.toml"),
         (1, "run brief.toml --system dual-primary --no-record"),
         (0, "compare brief.toml"),
         (1, "compare unexpected.toml"),
         (64, ""),
-        (64, "run"),
-        (64, "run brief.toml --seed twelve"),
-        (64, "run brief.toml --system paxos"),
-        (64, "sweep brief.toml --seeds 5..5"),
-        (64, "sweep brief.toml --jobs 0"),
-        (64, "frobnicate"),
-        (64, "lesson retry-storm"),
-        (64, "run brief.toml --system raft-amnesia"),
-        (65, "run nowhere.toml"),
-        (65, "run broken.toml"),
-        (65, "run future.toml"),
-        (65, "replay brief.toml"),
     ] {
         let ran = folder.run(arguments);
         assert_eq!(ran.code, code, "schism {arguments}\n{}{}", ran.out, ran.err);
@@ -93,12 +81,7 @@ fn off_a_terminal_there_is_no_colour_and_ascii_on_request() {
     assert!(ran.out.lines().all(|line| line.len() <= 80), "{}", ran.out);
     let table = ran.out.lines().take_while(|line| !line.starts_with("time")).count() - 1;
     assert!(table <= 16, "a README has room for 16 lines: {}", ran.out);
-    assert!(ran.out.lines().nth(2).unwrap().starts_with("verdict"), "{}", ran.out);
-    for part in
-        ["on turmoil", "during the partition (3 s to 6 s)", "west (2 nodes)", "2 nodes acknowledging writes", "time"]
-    {
-        assert!(ran.out.contains(part), "{part} in {}", ran.out);
-    }
+    assert_transcript(&folder, "compare");
 }
 
 #[test]

@@ -8,107 +8,34 @@ use std::process::{Command, Output};
 use tempfile::TempDir;
 
 /// Two data centres cut for three seconds: the smallest run in which dual-primary forks and Raft refuses.
-pub const BRIEF: &str = r#"
-version = 1
-name = "brief"
-title = "A cut of three seconds"
-
-[[sites]]
-name = "east"
-nodes = 3
-clients = 2
-
-[[sites]]
-name = "west"
-nodes = 2
-clients = 2
-
-[timing]
-duration_ms = 8000
-attempt_timeout_ms = 300
-operation_timeout_ms = 900
-
-[workload]
-operations = 240
-start_ms = 1500
-keys = 2
-
-[[faults]]
-at_ms = 3000
-for_ms = 3000
-fault = "partition"
-groups = [["east"], ["west"]]
-
-[expect.raft]
-safety = "holds"
-live = true
-because = "Only east has a majority."
-
-[expect.dual-primary]
-safety = "split_brain"
-because = "Both sides acknowledge."
-"#;
+pub const BRIEF: &str = include_str!("../scenarios/brief.toml");
 
 /// Three nodes, cut apart for two seconds and stepped coarsely: cheap enough to be run a hundred times.
-pub const SMALL: &str = r#"
-version = 1
-name = "small"
-title = "A cut of two seconds, and a pause that matters nothing"
-
-[[sites]]
-name = "east"
-nodes = 2
-clients = 2
-
-[[sites]]
-name = "west"
-nodes = 1
-clients = 1
-
-[latency]
-local_ms = 5
-wan_ms = 10
-
-[timing]
-tick_ms = 5
-duration_ms = 4000
-heartbeat_ms = 100
-election_min_ms = 300
-election_max_ms = 600
-attempt_timeout_ms = 300
-operation_timeout_ms = 900
-
-[workload]
-operations = 60
-start_ms = 500
-keys = 2
-
-[[faults]]
-at_ms = 1000
-for_ms = 2000
-fault = "partition"
-groups = [["east"], ["west"]]
-
-[[faults]]
-at_ms = 1500
-for_ms = 500
-fault = "pause"
-target = "n2"
-
-[expect.raft]
-safety = "holds"
-because = "Only east has a majority."
-"#;
+pub const SMALL: &str = include_str!("../scenarios/small.toml");
 
 /// A folder with the scenarios above in `brief.toml` and `small.toml`; commands run in it.
-pub struct Folder(TempDir);
+pub struct Folder {
+    directory: TempDir,
+    program: PathBuf,
+}
 
 impl Folder {
     pub fn new() -> Folder {
-        let folder = Folder(tempfile::tempdir().unwrap());
+        let folder = Folder { directory: tempfile::tempdir().unwrap(), program: super::PROGRAM.into() };
         folder.write("brief.toml", BRIEF);
         folder.write("small.toml", SMALL);
         folder
+    }
+
+    /// A folder that holds nothing but a copy of the program, as if it had been installed there.
+    pub fn installed() -> Folder {
+        let directory = tempfile::tempdir().unwrap();
+        let program = directory.path().join(Path::new(super::PROGRAM).file_name().unwrap());
+        std::fs::copy(super::PROGRAM, &program).unwrap();
+        // A child that another test forked during the copy keeps the file open for writing until it executes.
+        let is_busy = |error: std::io::Error| error.kind() == std::io::ErrorKind::ExecutableFileBusy;
+        while Command::new(&program).arg("--version").output().is_err_and(is_busy) {}
+        Folder { directory, program }
     }
 
     /// A folder with the cargo aliases of the repository, so that hints are those of a checkout.
@@ -120,7 +47,7 @@ impl Folder {
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.directory.path().join(name)
     }
 
     pub fn write(&self, name: &str, text: &str) {
@@ -128,7 +55,7 @@ impl Folder {
     }
 
     pub fn read(&self, name: impl AsRef<Path>) -> String {
-        std::fs::read_to_string(self.0.path().join(name)).unwrap()
+        std::fs::read_to_string(self.directory.path().join(name)).unwrap()
     }
 
     /// The recorded run whose file has this name, and the digest that follows it.
@@ -143,8 +70,8 @@ impl Folder {
     }
 
     pub fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(super::PROGRAM);
-        command.current_dir(self.0.path()).args(arguments.split_whitespace());
+        let mut command = Command::new(&self.program);
+        command.current_dir(self.directory.path()).args(arguments.split_whitespace());
         // The developer's own environment must not affect the tests.
         for variable in ["SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_LOG", "CI", "NO_COLOR"] {
             command.env_remove(variable);

@@ -1,5 +1,4 @@
-//! Output for a terminal of 80 columns: no line is longer, and a line ends only where the next word has no room. And
-//! the error about a name that does not exist.
+//! Output for a terminal of 80 columns: no line is longer, and a line ends only where the next word has no room.
 
 use super::folder::Folder;
 
@@ -36,29 +35,6 @@ fn an_entry_of_a_list_goes_on_as_long_as_the_next_word_has_room() {
             }
             let next = pair[1].split_whitespace().next().unwrap();
             assert!(pair[0].len() + 1 + next.len() > 80, "{command}: `{next}` has room in\n{}\n{}", pair[0], pair[1]);
-        }
-    }
-}
-
-#[test]
-fn a_name_that_is_nearly_one_is_told_the_one() {
-    let folder = Folder::new();
-    for (command, code, meant) in [
-        ("compare split-brian", 65, "split-brain"),
-        ("list split-brian", 65, "split-brain"),
-        ("run brief.toml --system raff", 64, "raft"),
-        ("compare brief.toml --systems raff", 64, "raft"),
-    ] {
-        let ran = folder.run(command);
-        assert_eq!(ran.code, code, "{command}: {}", ran.err);
-        // The frame of a diagnostic breaks lines.
-        let said = ran.err.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(&format!("did you mean `{meant}`?")), "{command}: {}", ran.err);
-        assert!(!said.contains(":0:0"), "{command}: {}", ran.err);
-        // The parser does not break its own sentences.
-        for line in ran.err.lines().filter(|line| !line.starts_with("error: ")) {
-            let room = line.chars().count() <= 80;
-            assert!(room && !line.ends_with('-'), "{command}: `{line}` is too long, or ends within a name");
         }
     }
 }

@@ -5,6 +5,7 @@ mod contract;
 mod determinism;
 mod folder;
 mod hostile;
+mod installed;
 mod lines;
 mod models;
 mod page;
@@ -13,6 +14,7 @@ mod replay;
 mod replays;
 mod shrink;
 mod sweep;
+mod transcript;
 
 /// What is run.
 const PROGRAM: &str = env!("CARGO_BIN_EXE_schism");

@@ -29,13 +29,6 @@ fn a_page_of_one_run_keeps_json_on_stdout() {
 }
 
 #[test]
-fn a_page_that_cannot_be_written_is_a_fault_of_the_harness() {
-    let ran = Folder::new().run("run small.toml --html small.toml/page.html");
-    assert_eq!(ran.code, 70, "{}{}", ran.out, ran.err);
-    assert!(ran.err.contains("small.toml/page.html"), "{}", ran.err);
-}
-
-#[test]
 fn a_whole_run_goes_to_the_viewers_of_others() {
     let folder = Folder::new();
     let ran = folder.run("export small.toml --system raft --to perfetto --out trace.json");
@@ -49,6 +42,4 @@ fn a_whole_run_goes_to_the_viewers_of_others() {
         let (host, clock) = clock.split_once(" {").unwrap_or_else(|| panic!("{clock}"));
         assert!(clock.contains(&format!("\"{host}\":")) && event.contains(host), "{clock}\n{event}");
     }
-    let refused = folder.run("export history.jsonl --to shiviz");
-    assert_eq!(refused.code, 64, "{}", refused.err);
 }

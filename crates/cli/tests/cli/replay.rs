@@ -1,7 +1,7 @@
 //! A recorded run replays, and the command reports what has changed.
 
-#[cfg(unix)]
 use super::folder::{BRIEF, Folder, Ran};
+#[cfg(unix)]
 use std::process::Command;
 
 const RECORDED: &str = "kept.toml";

@@ -1,6 +1,7 @@
 //! Folders of recorded runs: which still end as recorded.
 
 use super::folder::{Folder, Ran};
+use super::transcript::assert_transcript;
 
 const KEPT: &str = "sims/regressions/small-dual-primary-3";
 
@@ -41,10 +42,7 @@ fn each_run_of_a_folder_is_identical_or_has_diverged_changed_or_become_unreadabl
     assert_eq!(results(&ran), expected.map(|(file, result)| (file.to_string(), result.to_string())));
     let summary = ran.last();
     assert_eq!((summary["kind"].as_str(), summary["files"].as_u64()), (Some("replays"), Some(5)));
-    let ran = folder.run("replay sims/regressions");
-    assert!(ran.out.contains("recorded was linearizability, lost_write, split_brain, now it is"), "{}", ran.out);
-    assert!(ran.out.contains("version 99"), "{}", ran.out);
-    assert!(ran.out.ends_with("5 files: 1 identical, 1 diverged, 1 changed, 2 unreadable\n"), "{}", ran.out);
+    assert_transcript(&folder, "replay-folder");
     // What cannot be read never counts as passed.
     let some = folder.run(&format!("replay {kept} sims/regressions/diverged.toml"));
     assert_eq!(some.code, 0, "{}{}", some.out, some.err);
@@ -55,12 +53,7 @@ fn each_run_of_a_folder_is_identical_or_has_diverged_changed_or_become_unreadabl
 fn a_folder_without_a_recorded_run_does_not_pass() {
     let folder = Folder::new();
     std::fs::create_dir(folder.path("empty")).unwrap();
-    for (name, why) in [("empty", "no recorded run is in it"), ("nowhere", "there is neither")] {
-        let ran = folder.run(&format!("replay {name}"));
-        assert!(ran.code == 65 && ran.err.contains(why), "{}{}", ran.out, ran.err);
-    }
-    let scenarios = folder.run("replay .");
-    assert!(scenarios.code == 65 && scenarios.out.contains("it carries no recorded run"), "{}", scenarios.out);
+    assert_transcript(&folder, "replay-nothing");
 }
 
 #[test]

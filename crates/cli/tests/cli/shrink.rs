@@ -1,6 +1,7 @@
 //! A failing run becomes small, stays failing, and replays from its file in a fresh process.
 
 use super::folder::{Folder, Ran};
+use super::transcript::assert_transcript;
 
 const RECORDED: &str = "target/schism/small-dual-primary-3";
 const SHRUNK: &str = "target/schism/small-dual-primary-3-shrunk";
@@ -40,14 +41,7 @@ fn a_recorded_fork_becomes_small_and_replays_identically() {
 #[test]
 fn people_are_told_what_is_left_and_what_each_part_is_needed_for() {
     let folder = Folder::new();
-    let ran = shrink(&folder, "small.toml --system dual-primary --seed 3 --ascii --check lost_write");
-    for part in
-        ["seed 3: lost_write kept", "before     after", "faults:\n  partition", "without each of them", "again: "]
-    {
-        assert!(ran.out.contains(part), "{part} in {}", ran.out);
-    }
-    assert!(ran.out.contains("\nlost_write: client "), "the evidence of the check that is kept: {}", ran.out);
-    assert!(ran.out.lines().all(|line| line.len() <= 80) && ran.out.is_ascii(), "{}", ran.out);
+    assert_transcript(&folder, "shrink");
     let file = folder.read(folder.recorded(SHRUNK));
     for left in ["nemesis", "[expect", "[[faults]]", "pause"] {
         assert!(!file.contains(left), "{left} is no part of what happens: {file}");
@@ -57,15 +51,7 @@ fn people_are_told_what_is_left_and_what_each_part_is_needed_for() {
 #[test]
 fn the_exit_code_says_whether_there_was_something_to_shrink() {
     let folder = Folder::new();
-    let ran = folder.run("shrink small.toml --system raft --seed 3");
-    assert_eq!(ran.code, 2, "{}{}", ran.out, ran.err);
-    assert!(ran.out.contains("nothing to shrink: the run passes"), "{}", ran.out);
-    assert_eq!(folder.run("shrink small.toml").code, 64, "without a system");
-    assert_eq!(folder.run("shrink nowhere.toml --system raft").code, 65);
-    let ran = folder.run("shrink small.toml --system dual-primary --check log_matching");
-    assert_eq!(ran.code, 64);
-    assert!(ran.err.contains("what fails: split_brain"), "{}", ran.err);
-
+    assert_transcript(&folder, "shrink-nothing");
     assert_eq!(folder.run("run small.toml --system dual-primary --seed 3").code, 1);
     let recorded = folder.recorded(RECORDED);
     assert_eq!(folder.run(&format!("shrink {recorded} --system raft")).code, 64);

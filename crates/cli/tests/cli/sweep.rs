@@ -1,6 +1,7 @@
 //! Many seeds: the same results whatever the threads do, and the documented exit codes.
 
 use super::folder::{BRIEF, Folder, Ran, SMALL, missing};
+use super::transcript::assert_transcript;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -39,11 +40,8 @@ fn threads_and_processes_give_the_same_outcomes_in_the_order_of_the_seeds() {
 #[test]
 fn an_expected_violation_turns_the_exit_code_round() {
     let folder = Folder::new();
-    assert_eq!(folder.run("sweep brief.toml --seeds 2 --system dual-primary --expect violation").code, 0);
+    assert_transcript(&folder, "sweep-expect");
     assert!(!folder.path("target").exists(), "what is expected is not recorded");
-    let ran = folder.run("sweep brief.toml --seeds 2 --expect violation");
-    assert_eq!(ran.code, 1, "{}", ran.out);
-    assert!(ran.out.contains("seed 1: no violation\n  schism run brief.toml --system raft --seed 1"), "{}", ran.out);
 }
 
 #[test]
@@ -81,18 +79,7 @@ fn a_declared_limitation_is_reported_and_does_not_fail_the_sweep() {
         "known.toml",
         &format!("{strict}\n[expect.raft.tolerate]\nunavailable_percent = 50\nbecause = \"No pre-vote.\""),
     );
-    let counts = "  safety violations: 0\n  liveness violations: 0\n  unavailable despite a connected majority: 1";
-    let ran = folder.run("sweep strict.toml --seeds 1 --sample 0");
-    assert!(ran.code == 1 && ran.out.contains(counts), "{}", ran.out);
-    let swept = folder.run("sweep known.toml --seeds 1 --sample 0 --out log.jsonl --junit report.xml");
-    for ran in [swept, folder.run("sweep merge log.jsonl")] {
-        assert!(ran.code == 0 && ran.out.contains(counts), "{}", ran.out);
-        assert!(
-            ran.out.contains("seed 0: unavailable") && ran.out.contains("known limitation: No pre-vote."),
-            "{}",
-            ran.out
-        );
-    }
+    assert_transcript(&folder, "sweep-tolerated");
     assert!(folder.read("report.xml").contains(r#"skipped="1" errors="0" failures="0""#));
     assert_eq!(folder.run("sweep known.toml --seeds 2 --sample 0").code, 1, "more often than declared");
 }
@@ -235,18 +222,7 @@ fn a_sweep_without_a_last_seed_ends_by_time_or_by_failures() {
     assert!(ran.code == 1 && (3..=4).contains(&violations) && violations + not_run == 9, "{}", ran.out);
     // A range was asked for, and not all of it ran.
     assert_eq!(folder.run("sweep small.toml --seeds 1000000 --for 1s").code, 2);
-    for (arguments, cure) in [
-        ("--until-failure --sample 3", "give both"),
-        ("--for 10", "time unit"),
-        ("--resume", "--out"),
-        ("--shard 9/8", "such as 3/8"),
-        ("--shard job/8", "JOB_COMPLETION_INDEX"),
-        ("--seeds 2 --shard 1/4", "no seed is left"),
-    ] {
-        let ran = folder.run(&format!("sweep small.toml {arguments}"));
-        assert_eq!(ran.code, 64, "{arguments}: {}", ran.err);
-        assert!(ran.err.contains(cure), "{arguments}: {}", ran.err);
-    }
+    assert_transcript(&folder, "sweep-errors");
 }
 
 #[test]
@@ -359,45 +335,14 @@ fn what_cannot_be_written_never_hides_a_violation() {
     let folder = Folder::new();
     // No user can create a folder below a file.
     folder.write("target", "");
-    for command in ["run small.toml", "sweep small.toml --seeds 2 --jobs 1"] {
-        let ran = folder.run(&format!("{command} --system dual-primary"));
-        assert_eq!(ran.code, 1, "{}{}", ran.out, ran.err);
-        assert_eq!(ran.err.matches("warning: ").count(), 1, "{}", ran.err);
-        assert!(
-            ran.err.contains("/small-dual-primary-0-") && ran.err.contains(" could not be written: "),
-            "{}",
-            ran.err
-        );
-        assert!(ran.err.contains("name a file with --out"), "{}", ran.err);
-    }
-    for (code, arguments) in [
-        (1, "run small.toml --system dual-primary --out target/x.toml"),
-        (1, "run small.toml --system dual-primary --no-record --html target/x.html"),
-        (70, "run small.toml --trace-out target/x.trace"),
-        (70, "run small.toml --out target/x.toml"),
-        (70, "compare small.toml --html target/x.html"),
-        (70, "compare small.toml --out target/x"),
-        (70, "sweep small.toml --seeds 1 --out target/x.jsonl"),
-        (70, "export small.toml --system raft --to json --out target/x.json"),
-    ] {
-        let ran = folder.run(arguments);
-        assert_eq!(ran.code, code, "{arguments}: {}{}", ran.out, ran.err);
-        assert!(ran.err.contains("target/x") && ran.err.contains("could not be written"), "{arguments}: {}", ran.err);
-    }
+    assert_transcript(&folder, "unwritable");
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_is_said_with_its_path() {
     let folder = Folder::new();
-    for (code, arguments) in [
-        (70, "sweep small.toml --seeds 1 --out /dev/full"),
-        (1, "run small.toml --system dual-primary --out /dev/full"),
-    ] {
-        let ran = folder.run(arguments);
-        assert_eq!(ran.code, code, "{arguments}: {}{}", ran.out, ran.err);
-        assert!(ran.err.contains("/dev/full could not be written: No space left"), "{arguments}: {}", ran.err);
-    }
+    assert_transcript(&folder, "full-disk");
     let full = || std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
     for (code, system) in [(1, "dual-primary"), (70, "raft")] {
         let mut command = folder.command(&format!("run small.toml --no-record --system {system}"));
