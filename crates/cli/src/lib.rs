@@ -142,7 +142,7 @@ enum Command<M: More> {
 
 /// What to print.
 #[derive(Args, Clone, Copy)]
-pub struct Output {
+struct Output {
     /// Text for people, or JSON lines with the summary last.
     #[arg(long, global = true, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -153,7 +153,7 @@ pub struct Output {
 
 /// The forms of output.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+enum Format {
     /// For people.
     Text,
     /// One JSON object a line.
@@ -202,7 +202,7 @@ pub fn options(check_steps: Option<u64>) -> Options {
 
 /// The `--sim` option.
 #[derive(Args, Clone, Copy)]
-pub struct SimArg {
+pub(crate) struct SimArg {
     /// The simulator [default: the one that the file names or was recorded on, or else turmoil].
     #[arg(long, value_parser = simulator_parser())]
     pub sim: Option<Simulator>,

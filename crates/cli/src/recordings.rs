@@ -13,10 +13,10 @@ use std::sync::OnceLock;
 /// The default folder for recorded runs.
 pub const FOLDER: &str = "target/schism";
 /// The folder of regressions. Only `--save` writes here, and never in CI: it is part of the source tree.
-pub const REGRESSIONS: &str = "sims/regressions";
+const REGRESSIONS: &str = "sims/regressions";
 
 /// Identifies this executable: its version and a hash of its bytes.
-pub fn build() -> &'static str {
+pub(crate) fn build() -> &'static str {
     static BUILD: OnceLock<String> = OnceLock::new();
     BUILD.get_or_init(|| {
         let bytes = std::env::current_exe().and_then(std::fs::read).unwrap_or_default();
@@ -25,20 +25,20 @@ pub fn build() -> &'static str {
 }
 
 /// Writes a run and its trace to the default folder, and returns the path to replay.
-pub fn keep(run: &Run) -> Result<PathBuf, Failure> {
+pub(crate) fn keep(run: &Run) -> Result<PathBuf, Failure> {
     let path = Path::new(FOLDER).join(recording::file_name(&run.recording(), ""));
     write(run, &path)?;
     Ok(path)
 }
 
 /// Writes a run and its trace to a file and to the one beside it.
-pub fn write(run: &Run, path: &Path) -> Result<(), Failure> {
+pub(crate) fn write(run: &Run, path: &Path) -> Result<(), Failure> {
     recording::save(run, path)?;
     Ok(recording::save_trace(&run.trace, build(), &recording::trace_path(path))?)
 }
 
 /// Writes a run and its trace among the regressions that the tests replay.
-pub fn save_regression(run: &Run, what: &str) -> Result<PathBuf, Failure> {
+pub(crate) fn save_regression(run: &Run, what: &str) -> Result<PathBuf, Failure> {
     refuse_in_ci("--save", "; use --out FILE")?;
     let path = Path::new(REGRESSIONS).join(recording::file_name(&run.recording(), what));
     write(run, &path)?;
@@ -46,7 +46,7 @@ pub fn save_regression(run: &Run, what: &str) -> Result<PathBuf, Failure> {
 }
 
 /// Refuses what writes into the source tree while `CI` is set; `instead` says what else can be done.
-pub fn refuse_in_ci(flag: &str, instead: &str) -> Result<(), Failure> {
+pub(crate) fn refuse_in_ci(flag: &str, instead: &str) -> Result<(), Failure> {
     match std::env::var_os("CI") {
         Some(_) => {
             Err(Failure::Usage(format!("{flag} writes into the source tree, which is off while CI is set{instead}")))
@@ -62,7 +62,7 @@ pub(crate) fn recorded<'a>(scenario: &'a Scenario, file: &str) -> Result<&'a Exp
 }
 
 /// The trace beside a recording, if there is one; a broken one is an error, not an absence.
-pub fn trace_beside(file: &Path) -> Result<Option<RecordedTrace>, Failure> {
+pub(crate) fn trace_beside(file: &Path) -> Result<Option<RecordedTrace>, Failure> {
     let path = recording::trace_path(file);
     if !path.exists() {
         return Ok(None);
@@ -87,7 +87,7 @@ pub fn portable(scenario: &str) -> String {
 }
 
 /// The command that runs one seed, as it can be pasted into a shell. `scenario` must be quoted already.
-pub fn run_command(scenario: &str, system: &str, seed: u64, simulator: Simulator) -> String {
+pub(crate) fn run_command(scenario: &str, system: &str, seed: u64, simulator: Simulator) -> String {
     format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", Program::current(), quoted(system))
 }
 
@@ -97,7 +97,7 @@ pub fn replay_command(path: &Path) -> String {
 }
 
 /// The command that shrinks a recording.
-pub fn shrink_command(path: &Path) -> String {
+pub(crate) fn shrink_command(path: &Path) -> String {
     format!("{} shrink {}", Program::current(), quoted(&path.display().to_string()))
 }
 

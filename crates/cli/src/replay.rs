@@ -34,7 +34,7 @@ pub struct Replay {
 
 /// What is to differ from the recorded run.
 #[derive(Args, Clone, Copy)]
-pub struct Other {
+pub(crate) struct Other {
     /// Replay the schedule and the script with another system than the recorded one.
     #[command(flatten)]
     pub which: Which,
@@ -69,7 +69,7 @@ impl Replay {
 }
 
 /// Runs what a file has recorded, shows it, and says whether it goes the same way.
-pub fn replay(
+pub(crate) fn replay(
     file: &str,
     other: &Other,
     options: &Options,

@@ -39,43 +39,43 @@ const SEEDS_A_PROCESS: u64 = 50;
 #[derive(Args)]
 pub struct Sweep {
     #[command(flatten)]
-    pub subject: ScenarioArgs,
+    subject: ScenarioArgs,
     #[command(flatten)]
-    pub which: Which,
+    which: Which,
     #[command(flatten)]
-    pub sim: SimArg,
+    sim: SimArg,
     #[command(flatten)]
-    pub extent: Extent,
+    extent: Extent,
     #[command(flatten)]
-    pub jobs: Jobs,
+    jobs: Jobs,
     /// What every seed is to show; the exit code says whether it did.
     #[arg(long, value_enum, default_value_t = Expect::Pass)]
-    pub expect: Expect,
+    expect: Expect,
     /// Write what becomes of each seed to this file at once, one JSON object a line; in the order of the seeds at the end.
     #[arg(long, value_name = "FILE")]
-    pub out: Option<PathBuf>,
+    out: Option<PathBuf>,
     /// Go on with the sweep whose log --out names, if there is one: what is in it is not run again.
     #[arg(long, requires = "out")]
-    pub resume: bool,
+    resume: bool,
     #[command(flatten)]
-    pub reports: Reports,
+    reports: Reports,
     /// Run each seed in a process of its own: slower, and nothing can leak from one seed into another.
     #[arg(long, conflicts_with = "in_process")]
-    pub processes: bool,
+    processes: bool,
     /// Run all seeds in this process: a crash, or running out of memory, ends the sweep.
     #[arg(long)]
-    pub in_process: bool,
+    in_process: bool,
     /// How many seeds run both alone in a process and after others in one, and have to give the same [default: 1, and one more for each
     /// 50 seeds, up to 5].
     #[arg(long, value_name = "SEEDS")]
-    pub sample: Option<u64>,
+    sample: Option<u64>,
     /// Wall-clock seconds after which a seed counts as hung.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
-    pub watchdog: u64,
+    watchdog: u64,
     /// The most memory that a process of seeds may map, in MiB: a seed that needs more ends its process (on Linux;
     /// elsewhere there is no bound).
     #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
-    pub memory: u64,
+    memory: u64,
 }
 
 /// What a sweep has found so far, and where that is written.

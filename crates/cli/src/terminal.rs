@@ -28,7 +28,7 @@ pub struct Terminal {
 
 impl Terminal {
     /// Looks at standard output, the locale and `NO_COLOR`.
-    pub fn new(output: Output) -> Terminal {
+    pub(crate) fn new(output: Output) -> Terminal {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let colour =
             stdout().is_terminal() && variable("NO_COLOR").is_none() && variable("TERM").as_deref() != Some("dumb");
@@ -56,7 +56,7 @@ impl Terminal {
 
     /// The exit code of a command that found this. A reader who left is no error; an output that is lost is one, but
     /// never hides a violation.
-    pub fn exit(&mut self, found: Exit) -> Exit {
+    pub(crate) fn exit(&mut self, found: Exit) -> Exit {
         if self.refused.is_none() {
             self.refused = stdout().lock().flush().err();
         }

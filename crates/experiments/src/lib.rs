@@ -3,15 +3,17 @@
 //! * `cli` (feature `cli`): the commands that this crate adds.
 //! * [`museum`]: bugs of published engines that nobody planted.
 //! * `bugs` (feature `cli`): which planted bugs the testbed finds, and how fast.
-//! * [`hunt`]: a guided search for failing schedules.
-//! * [`table`]: systems times scenarios.
+//! * `hunt` (feature `cli`): a guided search for failing schedules.
+//! * `table` (feature `cli`): systems times scenarios.
 //! * [`systems`]: the same store on other engines, and with planted bugs.
 
 #[cfg(feature = "cli")]
-pub mod bugs;
+mod bugs;
 #[cfg(feature = "cli")]
 pub mod cli;
-pub mod hunt;
+#[cfg(feature = "cli")]
+mod hunt;
 pub mod museum;
 pub mod systems;
-pub mod table;
+#[cfg(feature = "cli")]
+mod table;

@@ -8,8 +8,10 @@ use schism::rng::seeds::Seeds;
 use schism::run::System;
 use schism::run::{Options, Verdict, run};
 use schism::scenario::{Scenario, load};
-use schism_experiments::bugs::SCENARIO;
 use schism_experiments::systems::planted::Bug;
+
+/// The scenario in which `bugs --hunt` looks for them.
+const SCENARIO: &str = "every-fault";
 
 #[test]
 fn plain_bugs_are_found_within_a_few_seeds_and_the_clean_system_passes_them() {

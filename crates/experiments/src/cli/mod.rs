@@ -1,7 +1,6 @@
 //! The commands that this crate adds to `schism`.
 
 mod bugs;
-mod grid;
 mod hunt;
 mod museum;
 mod table;

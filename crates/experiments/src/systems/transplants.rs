@@ -1,91 +1,48 @@
-//! Bugs that are planted in the store on other engines, too: those that are no matter of the engine that they were first planted in.
+//! Planted bugs that do not depend on the engine, in the store on other engines.
 
 use super::planted::Bug;
 use schism::run::System;
-use std::collections::BTreeMap;
+use schism::run::system::Made;
+use schism::systems::Deployment;
 use std::sync::LazyLock;
 
-/// The systems with such a bug that this build has, by their names.
-static SYSTEMS: LazyLock<BTreeMap<&'static str, System>> = LazyLock::new(|| {
-    let all = Transplant::ALL.iter().filter_map(|transplant| transplant.planted());
-    all.map(|system| (system.name(), system)).collect()
+const BUGS: [Bug; 8] = [
+    Bug::RaftAmnesia,
+    Bug::AcknowledgedBeforeSync,
+    Bug::SyncErrorIgnored,
+    Bug::BlankStart,
+    Bug::SnapshotWithoutSessions,
+    Bug::RetryAppliedAgain,
+    Bug::RefusedAfterAppend,
+    Bug::ReadWithoutReadIndex,
+];
+
+type Constructor = fn(&Deployment, Bug) -> Made;
+
+/// The engines of this build.
+const ENGINES: &[(&str, Constructor)] = &[
+    #[cfg(feature = "openraft-0-10")]
+    ("raft-0.10", |deployment, bug| super::raft_0_10::Raft010Cluster::bugged(deployment, bug).into()),
+    #[cfg(feature = "engines")]
+    ("raft-rs", |deployment, bug| super::engines::raft_rs::RaftRsCluster::bugged(deployment, bug).into()),
+];
+
+/// Each bug on each engine, such as `raft-rs-amnesia`, ordered by name.
+pub static SYSTEMS: LazyLock<Vec<System>> = LazyLock::new(|| {
+    let on_engine = |&(engine, make): &(&str, Constructor)| {
+        BUGS.map(|bug| super::bugged(name(engine, bug).leak(), "raft", move |_, deployment| make(deployment, bug)))
+    };
+    let mut systems: Vec<System> = ENGINES.iter().flat_map(on_engine).collect();
+    systems.sort();
+    systems
 });
 
-/// Every system with such a bug, by name.
-pub fn systems() -> impl Iterator<Item = System> {
-    SYSTEMS.values().copied()
+fn name(engine: &str, bug: Bug) -> String {
+    format!("{engine}-{}", bug.name().trim_start_matches("raft-"))
 }
 
-/// Another engine with the same store, in which some of the bugs are planted, too.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Ground {
-    /// The store on raft-rs.
-    RaftRs,
-    /// The store on openraft 0.10.
-    Raft010,
-}
-
-/// A bug in the store on another engine: one that is no matter of the engine that it was first planted in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Transplant {
-    /// The bug.
-    pub bug: Bug,
-    /// The engine.
-    pub ground: Ground,
-    /// The name on the command line.
-    pub name: &'static str,
-}
-
-/// The same bugs for each engine.
-macro_rules! transplants {
-    ($($bug:ident = $name:literal),* $(,)?) => {
-        &[
-            $(Transplant { bug: Bug::$bug, ground: Ground::RaftRs, name: concat!("raft-rs-", $name) },)*
-            $(Transplant { bug: Bug::$bug, ground: Ground::Raft010, name: concat!("raft-0.10-", $name) },)*
-        ]
-    };
-}
-
-impl Transplant {
-    /// All of them, by engine.
-    pub const ALL: &'static [Transplant] = transplants! {
-        RaftAmnesia = "amnesia",
-        AcknowledgedBeforeSync = "acknowledged-before-sync",
-        SyncErrorIgnored = "sync-error-ignored",
-        BlankStart = "blank-start",
-        SnapshotWithoutSessions = "snapshot-without-sessions",
-        RetryAppliedAgain = "retry-applied-again",
-        RefusedAfterAppend = "refused-after-append",
-        ReadWithoutReadIndex = "read-without-read-index",
-    };
-
-    /// The system that has it.
-    ///
-    /// # Panics
-    /// When this build has no such system.
-    pub fn system(self) -> System {
-        SYSTEMS[self.name]
-    }
-
-    /// A new system with it; `None` if this build has none.
-    fn planted(self) -> Option<System> {
-        let Transplant { bug, ground, name } = self;
-        match ground {
-            #[cfg(feature = "engines")]
-            Ground::RaftRs => Some(super::bugged(name, "raft", move |_, deployment| {
-                super::engines::raft_rs::RaftRsCluster::bugged(deployment, bug).into()
-            })),
-            #[cfg(feature = "openraft-0-10")]
-            Ground::Raft010 => Some(super::bugged(name, "raft", move |_, deployment| {
-                super::raft_0_10::Raft010Cluster::bugged(deployment, bug).into()
-            })),
-            #[cfg(not(all(feature = "engines", feature = "openraft-0-10")))]
-            _ => None,
-        }
-    }
-
-    /// The one with this bug on this engine, if there is one.
-    pub fn of(bug: Bug, ground: Ground) -> Option<Transplant> {
-        Transplant::ALL.iter().copied().find(|transplant| (transplant.bug, transplant.ground) == (bug, ground))
-    }
+/// The system with `bug` on `engine`.
+#[cfg(test)]
+pub fn system(engine: &str, bug: Bug) -> System {
+    *SYSTEMS.iter().find(|system| system.name() == name(engine, bug)).expect("the bug is planted in this engine")
 }

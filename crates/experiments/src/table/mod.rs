@@ -8,7 +8,7 @@ mod text;
 
 use figures::{Cell, Figure, Figures};
 use schism::run::System;
-use schism::scenario::{self, Scenario};
+use schism::scenario::{self, Scenario, ScenarioError};
 use serde::Deserialize;
 use std::path::Path;
 
@@ -56,24 +56,39 @@ pub struct Column {
     pub plain_writes: bool,
 }
 
+/// Why a table's file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum PlanError {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Syntax(#[from] toml::de::Error),
+    #[error("{}", .0.plain())]
+    Scenario(#[from] ScenarioError),
+    #[error("a table needs `systems`, `scenarios` and `figures`")]
+    Empty,
+    #[error("{0} draws no faults, so `only` chooses none")]
+    NoNemesis(String),
+}
+
 impl Column {
     /// What is run.
-    fn scenario(&self, folder: &Path) -> Result<Scenario, String> {
+    fn scenario(&self, folder: &Path) -> Result<Scenario, PlanError> {
         let file = folder.join(&self.name);
         let name = if file.is_file() { file.display().to_string() } else { self.name.clone() };
-        let mut scenario = scenario::load(&name).map_err(|error| error.plain())?.prefer_fast();
+        let mut scenario = scenario::load(&name)?.prefer_fast();
         if self.plain_writes {
             let workload = &mut scenario.workload;
             workload.put += std::mem::take(&mut workload.cas);
         }
         if let Some(kind) = &self.only {
-            let nemesis = scenario.nemesis.as_mut().ok_or(format!("{name} draws no faults, so `only` chooses none"))?;
+            let nemesis = scenario.nemesis.as_mut().ok_or(PlanError::NoNemesis(name))?;
             nemesis.kinds = vec![kind.clone()];
             scenario.messages = Default::default();
             scenario.situations.clear();
             scenario.name = format!("{}-{}", scenario.name, kind.replace('_', "-"));
         }
-        scenario.check().map_err(|error| error.plain())?;
+        scenario.check()?;
         Ok(scenario)
     }
 
@@ -88,17 +103,14 @@ impl Plan {
     /// Reads a table's file, and the scenarios that it names.
     ///
     /// # Errors
-    /// With file, line and cure, if it is none, or names what does not exist.
-    pub fn read(file: &Path) -> Result<(Plan, Vec<Scenario>), String> {
-        let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-        let text = std::fs::read_to_string(file).map_err(|error| wrong(&error))?;
-        let plan: Plan = toml::from_str(&text).map_err(|error| wrong(&error))?;
+    /// If the file does not describe a table, or names what does not exist.
+    pub fn read(file: &Path) -> Result<(Plan, Vec<Scenario>), PlanError> {
+        let plan: Plan = toml::from_str(&std::fs::read_to_string(file)?)?;
         if plan.systems.is_empty() || plan.scenarios.is_empty() || plan.figures.is_empty() {
-            return Err(wrong(&"a table needs `systems`, `scenarios` and `figures`"));
+            return Err(PlanError::Empty);
         }
         let folder = file.parent().unwrap_or(Path::new(""));
-        let scenarios = plan.scenarios.iter().map(|column| column.scenario(folder).map_err(|error| wrong(&error)));
-        let scenarios = scenarios.collect::<Result<_, _>>()?;
+        let scenarios = plan.scenarios.iter().map(|column| column.scenario(folder)).collect::<Result<_, _>>()?;
         Ok((plan, scenarios))
     }
 }

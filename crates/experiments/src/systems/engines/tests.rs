@@ -2,7 +2,7 @@
 
 use crate::systems;
 use crate::systems::planted::Bug;
-use crate::systems::transplants::{Ground, Transplant};
+use crate::systems::transplants;
 use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{Options, Run, Verdict, run};
@@ -56,7 +56,7 @@ fn of_omnipaxos_the_checks_that_need_rafts_log_say_that_they_do_not_apply() {
 #[test]
 fn a_leader_that_answers_reads_by_belief_is_caught_and_the_sound_one_is_not() {
     let checks = |system, seed| ran("clock-drift", system, seed).outcome.failed_checks();
-    let believing = Transplant::of(Bug::ReadWithoutReadIndex, Ground::RaftRs).map(Transplant::system).unwrap();
+    let believing = transplants::system("raft-rs", Bug::ReadWithoutReadIndex);
     let seed = (0..20).find(|seed| !checks(believing, *seed).is_empty());
     let seed = seed.expect("a leader whose clock is slow answers reads after its time, under one of twenty seeds");
     assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());

@@ -3,7 +3,7 @@
 use crate::museum;
 use crate::systems;
 use crate::systems::planted::Bug;
-use crate::systems::transplants::{Ground, Transplant};
+use crate::systems::transplants;
 use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{Options, Run, Verdict, run};
@@ -15,7 +15,7 @@ fn ran(scenario: &str, system: System, seed: u64) -> Run {
 }
 
 fn planted(bug: Bug) -> System {
-    Transplant::of(bug, Ground::Raft010).map(Transplant::system).expect("it is planted here")
+    transplants::system("raft-0.10", bug)
 }
 
 #[test]
