@@ -3,15 +3,14 @@
 //! * [`planted`]: switchable bugs, each of which makes a system of its own.
 //! * `engines` (feature `engines`): the store on other people's engines.
 //! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha of openraft 0.10.
-//! * `rules`: what a node does beside its engine. `transplants`: some of the bugs, in the store on other engines.
+//! * [`rules`]: what a node does beside its engine. `transplants`: some of the bugs, in the store on other engines.
 
 #[cfg(feature = "engines")]
 mod engines;
 pub mod planted;
 #[cfg(feature = "openraft-0-10")]
 mod raft_0_10;
-#[cfg(any(feature = "engines", feature = "openraft-0-10"))]
-mod rules;
+pub mod rules;
 mod transplants;
 
 use schism::run::System;
