@@ -105,7 +105,7 @@ fn fill(lead: &str, text: &str, width: usize, indent: usize) -> String {
     textwrap::fill(&words, options.initial_indent(lead).subsequent_indent(&indent))
 }
 
-/// Breaks a name at its hyphens into lines of at most `width` columns. A part longer than a line stays whole.
+/// Breaks a name at its hyphens and spaces into lines of at most `width` columns. A part longer than a line stays whole.
 pub fn broken_name(name: &str, width: usize) -> Vec<String> {
     textwrap::wrap(name, options(width)).into_iter().map(Cow::into_owned).collect()
 }
