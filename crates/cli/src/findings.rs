@@ -1,17 +1,12 @@
 //! What a sweep expects of its seeds, and which are not as expected.
 
-use super::exit::{Exit, Failure};
-use super::terminal::Terminal;
+use super::exit::Exit;
 use crate::campaign::Summary;
-use crate::campaign::coverage::Coverage;
 use crate::campaign::log::{Entry, Log};
-use crate::campaign::{Line, Pace};
+use crate::report::{Report, Text};
 use clap::ValueEnum;
 use schism::check::CheckName;
-use schism::report::json;
 use schism::run::{Outcome, Verdict};
-use schism::shrink::Symptom;
-use schism_viewer::style::{WIDTH, wrap};
 use serde::Serialize;
 
 /// What a sweep expects.
@@ -31,9 +26,9 @@ pub struct Trouble {
     pub replay: String,
     #[serde(skip)]
     pub class: Class,
-    /// What checks found, if they found a violation that is not expected.
+    /// The checks that failed, if that was not expected.
     #[serde(skip)]
-    pub symptoms: Vec<Symptom>,
+    pub checks: Vec<String>,
 }
 
 /// What kind of trouble it is.
@@ -58,12 +53,6 @@ pub struct Found {
     pub troubles: Vec<Trouble>,
     /// Seeds that did not pass, within the limits that the scenario tolerates.
     pub tolerated: Vec<Trouble>,
-    /// What those of them that fail alike have in common, if that was asked for.
-    pub signatures: Vec<Line>,
-    /// Which situations the seeds met.
-    pub coverage: Coverage,
-    /// How fast the machines were, where that is known.
-    pub paces: Vec<Pace>,
 }
 
 impl Found {
@@ -81,7 +70,7 @@ impl Found {
 impl Trouble {
     /// What went wrong in the harness, not in the system.
     pub fn of_the_harness(seed: u64, why: String, replay: String) -> Trouble {
-        Trouble { seed, why, replay, class: Class::Harness, symptoms: Vec::new() }
+        Trouble { seed, why, replay, class: Class::Harness, checks: Vec::new() }
     }
 
     /// Whether it ends a sweep that is to end with failures: an inconclusive seed or a known limitation does not.
@@ -91,25 +80,21 @@ impl Trouble {
 }
 
 impl Expect {
-    /// What is wrong with an outcome, if anything is. `summary` must count it already.
-    pub fn complaint(self, outcome: &Outcome, summary: &Summary) -> Option<(Class, String)> {
+    /// Compares an outcome with the expectation. `summary` must count the outcome already. The caller sets `replay`.
+    pub fn trouble(self, outcome: &Outcome, summary: &Summary) -> Option<Trouble> {
         let is_only_unavailable = outcome.violations.iter().all(|found| found.check == CheckName::ConnectedMajority);
-        match (outcome.verdict, self) {
-            (Verdict::Violation, Expect::Violation) | (Verdict::Pass, Expect::Pass) => None,
-            (Verdict::Pass, Expect::Violation) => Some((Class::Verdict, "no violation".into())),
+        let (class, why) = match (outcome.verdict, self) {
+            (Verdict::Violation, Expect::Violation) | (Verdict::Pass, Expect::Pass) => return None,
+            (Verdict::Pass, Expect::Violation) => (Class::Verdict, "no violation".into()),
             (Verdict::Inconclusive, _) => {
-                Some((Class::Inconclusive, format!("inconclusive: {}", outcome.inconclusive.join("; "))))
+                (Class::Inconclusive, format!("inconclusive: {}", outcome.inconclusive.join("; ")))
             }
             (Verdict::Violation, Expect::Pass) if is_only_unavailable && summary.max_unavailable() > 0 => {
-                Some((Class::Unavailable, "unavailable despite a connected majority (known limitation)".into()))
+                (Class::Unavailable, "unavailable despite a connected majority (known limitation)".into())
             }
-            (Verdict::Violation, Expect::Pass) => Some((Class::Verdict, outcome.failed_checks().join(", "))),
-        }
-    }
-
-    /// What checks found in a violation that is not expected.
-    pub fn symptoms(self, outcome: &Outcome) -> Vec<Symptom> {
-        if self == Expect::Pass && outcome.verdict == Verdict::Violation { Symptom::all(outcome) } else { Vec::new() }
+            (Verdict::Violation, Expect::Pass) => (Class::Verdict, outcome.failed_checks().join(", ")),
+        };
+        Some(Trouble { seed: outcome.seed, why, replay: String::new(), class, checks: outcome.failed_checks() })
     }
 
     /// An error of the harness outweighs everything: with it, no other figure can be trusted. A finding outweighs
@@ -131,37 +116,31 @@ impl Expect {
     }
 }
 
-/// Prints what is wrong with a seed.
-pub fn tell(trouble: &Trouble, terminal: &mut Terminal) -> Result<(), Failure> {
-    if terminal.json {
-        return terminal.line(&json::line("failure", trouble));
+impl Report for Trouble {
+    const KIND: &str = "failure";
+
+    fn describe(&self, text: &mut Text) {
+        text.paragraph(None, format!("seed {}: {}", self.seed, self.why));
+        text.line(format!("  {}", self.replay));
     }
-    let text = format!("seed {}: {}", trouble.seed, trouble.why);
-    terminal.line(&terminal.style.plain_text(&format!("{}\n  {}", wrap(&text, WIDTH, 2), trouble.replay)))
 }
 
 /// Adds what a log says to a summary, and returns which seeds are not as expected; `replay` gives the command that runs one.
 pub fn recall(log: &Log, expect: Expect, summary: &mut Summary, replay: &dyn Fn(u64) -> String) -> Found {
     let mut found = Found::default();
     for (seed, entry) in &log.entries {
-        let mut symptoms = Vec::new();
-        let complaint = match entry {
+        match entry {
             Entry::Outcome(outcome) => {
                 summary.add(outcome);
-                found.coverage.add(outcome);
-                symptoms = expect.symptoms(outcome);
-                expect.complaint(outcome, summary)
+                match expect.trouble(outcome, summary) {
+                    Some(trouble) => found.troubles.push(Trouble { replay: replay(*seed), ..trouble }),
+                    None => found.fine.push(*seed),
+                }
             }
             Entry::NoOutcome(none) => {
                 summary.add_none(none.how);
-                Some((Class::Harness, none.why.clone()))
+                found.troubles.push(Trouble::of_the_harness(*seed, none.why.clone(), replay(*seed)));
             }
-        };
-        match complaint {
-            Some((class, why)) => {
-                found.troubles.push(Trouble { seed: *seed, why, replay: replay(*seed), class, symptoms })
-            }
-            None => found.fine.push(*seed),
         }
     }
     for seed in &log.contradictions {
@@ -176,12 +155,11 @@ pub fn recall(log: &Log, expect: Expect, summary: &mut Summary, replay: &dyn Fn(
 mod tests {
     use super::*;
     use schism::check::Violation;
-    use schism::report::sample;
     use schism::scenario::Tolerance;
 
     /// The exit code of a sweep of `seeds` seeds, of which the first violate these checks; `None` is an inconclusive seed.
     fn exit(tolerated_percent: u64, seeds: u64, first: &[Option<CheckName>]) -> Exit {
-        let pass = sample::run(&sample::scenario(), "raft", 7).outcome;
+        let pass = crate::fixture::outcome(7);
         let mut summary = Summary::new("chaos", "raft", 1);
         let (unavailable_percent, inconclusive_percent) = (tolerated_percent, tolerated_percent);
         summary.tolerate = Some(Tolerance { unavailable_percent, inconclusive_percent, because: "Known.".into() });

@@ -38,21 +38,20 @@ compile_error!(
 mod campaign;
 mod check;
 mod compare;
-mod compared;
 mod determinism;
 mod elsewhere;
 mod exit;
 mod export;
 mod extent;
 mod findings;
+#[cfg(test)]
+mod fixture;
 mod histories;
 pub mod interrupt;
 mod isolation;
 mod list;
 mod merge;
-mod named;
 mod one_seed;
-mod pace;
 pub mod recordings;
 mod replay;
 mod replays;
@@ -61,21 +60,17 @@ mod reports;
 mod run;
 mod show;
 mod shrink;
-mod shrunk;
-mod signatures;
 mod sweep;
 mod sweep_log;
-mod sweep_summary;
 mod terminal;
 pub mod unwritten;
 pub mod warn;
-mod whole;
 mod worker;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use schism::run::{Options, Simulator, System};
+use schism::run::{Options, Simulator, System, subject};
 use schism::scenario::suggest::allowed;
 use schism::scenario::{Scenario, SubjectProgram};
 use schism_viewer::style::hang;
@@ -85,7 +80,6 @@ use std::process::ExitCode;
 pub use compare::exit as comparison_exit;
 pub use elsewhere::Elsewhere;
 pub use exit::{Exit, Failure};
-pub use named::load;
 pub use one_seed::OneSeed;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]
@@ -102,7 +96,8 @@ pub trait More: Subcommand {
 
 /// A consensus testbed and a classroom of network failures: one seed, two systems, one verdict.
 #[derive(Parser)]
-#[command(name = "schism", version, after_help = AFTER_HELP, max_term_width = schism_viewer::style::WIDTH)]
+#[command(name = "schism", version, max_term_width = schism_viewer::style::WIDTH)]
+#[command(after_help = format!("{AFTER_HELP}\n{}", elsewhere::programs()))]
 struct Cli<M: More> {
     #[command(subcommand)]
     command: Command<M>,
@@ -116,10 +111,7 @@ count, or 17+500.
 Exit codes: 0 as expected, 1 a violation, 2 inconclusive, 64 usage, 65 bad input
 file, 70 nondeterminism or a fault of the harness.
 SCHISM_LOG=info (or a filter such as openraft=debug) writes logs to stderr;
-NO_COLOR turns colour off.
-More commands have programs of their own, which are built when they are first
-used: cargo classroom (lessons, a playground), cargo experiments (engines, bugs,
-searches), cargo nodes (any language, a course), cargo real (real processes).";
+NO_COLOR turns colour off.";
 
 #[derive(Subcommand)]
 enum Command<M: More> {
@@ -148,7 +140,7 @@ enum Command<M: More> {
 
 /// What to print.
 #[derive(Args, Clone, Copy)]
-pub struct Output {
+struct Output {
     /// Text for people, or JSON lines with the summary last.
     #[arg(long, global = true, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -159,7 +151,7 @@ pub struct Output {
 
 /// The forms of output.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+enum Format {
     /// For people.
     Text,
     /// One JSON object a line.
@@ -191,6 +183,14 @@ impl ScenarioArgs {
     }
 }
 
+/// Loads a scenario by name or path. It may only name systems that exist.
+///
+/// # Errors
+/// When there is no such scenario, or the file is not one.
+pub fn load(name_or_path: &str) -> Result<Scenario, Failure> {
+    Ok(schism::scenario::load_for(name_or_path, Some(&System::names()))?)
+}
+
 /// The options of a run with this budget of the search checker, or the default one.
 pub fn options(check_steps: Option<u64>) -> Options {
     let mut options = Options::default();
@@ -199,8 +199,8 @@ pub fn options(check_steps: Option<u64>) -> Options {
 }
 
 /// The `--sim` option.
-#[derive(Args, Clone, Copy, Default)]
-pub struct SimArg {
+#[derive(Args, Clone, Copy)]
+pub(crate) struct SimArg {
     /// The simulator [default: the one that the file names or was recorded on, or else turmoil].
     #[arg(long, value_parser = simulator_parser())]
     pub sim: Option<Simulator>,
@@ -214,11 +214,13 @@ impl SimArg {
     /// Sets the simulator of `scenario` for these systems.
     ///
     /// # Errors
-    /// If turmoil is requested for a program.
+    /// If turmoil is requested for a system that cannot run on it.
     pub fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, Failure> {
-        let simulator = match (self.sim, systems.iter().find(|system| system.program().is_some())) {
-            (Some(Simulator::Turmoil), Some(program)) => {
-                return Err(Failure::Usage(format!("`{program}` is a program and cannot run on turmoil: omit --sim")));
+        // Whether a cluster can use turmoil does not depend on the seed.
+        let needs_fast = |system: &&System| !subject(&scenario, **system, 0).cluster.runs_on_turmoil();
+        let simulator = match (self.sim, systems.iter().find(needs_fast)) {
+            (Some(Simulator::Turmoil), Some(system)) => {
+                return Err(Failure::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));
             }
             (Some(simulator), _) => simulator,
             (None, Some(_)) => Simulator::Fast,
@@ -254,7 +256,7 @@ impl Which {
 /// The system that a recorded run names.
 fn recorded_system(name: &str) -> Result<System, Failure> {
     let unknown =
-        |_| Failure::input(format!("it was recorded with `{name}`, which is no system here{}", elsewhere::SYSTEMS));
+        |_| Failure::input(format!("it was recorded with `{name}`, which is no system here{}", elsewhere::systems()));
     System::named(name).map_err(unknown)
 }
 
@@ -296,7 +298,7 @@ impl Jobs {
 fn parse_system(text: &str) -> Result<System, String> {
     System::named(text).map_err(|error| match text.contains(':') {
         true => error,
-        false => unknown("system", text, System::names()) + elsewhere::SYSTEMS,
+        false => unknown("system", text, System::names()) + &elsewhere::systems(),
     })
 }
 

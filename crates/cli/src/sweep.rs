@@ -2,20 +2,15 @@
 
 use super::exit::{Exit, Failure};
 use super::extent::Extent;
-use super::findings::{Expect, Found, Trouble, recall, tell};
+use super::findings::{Expect, Found, Trouble, recall};
 use super::interrupt::Interrupt;
 use super::isolation::{Done, FILES, Isolation, NoRun, Place, Sample};
-use super::pace;
-use super::recordings::{self, FOLDER, build, program_name, quoted, run_command};
+use super::recordings::{self, FOLDER, build, quoted, run_command};
 use super::reports::Reports;
-use super::signatures::Swept;
 use super::sweep_log::SweepLog;
-use super::sweep_summary::print;
 use super::terminal::Terminal;
 use super::unwritten::{ELSEWHERE, Unwritten};
-use super::whole::Whole;
 use super::{Jobs, ScenarioArgs, SimArg, Which};
-use crate::campaign::Pace;
 use crate::campaign::Summary;
 use crate::campaign::log::{Header, How, Log, NoOutcome};
 use clap::Args;
@@ -25,9 +20,11 @@ use schism::report::recording;
 use schism::rng::seeds::Seeds;
 use schism::run::Outcome;
 use schism::run::System;
+use schism::run::compare::tolerance;
 use schism::scenario::Scenario;
 use schism::sweep::{Fate, Next, Pool, sweep_as_they_end};
 use schism::trace::digest;
+use schism_viewer::Program;
 use schism_viewer::style::count;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -42,45 +39,43 @@ const SEEDS_A_PROCESS: u64 = 50;
 #[derive(Args)]
 pub struct Sweep {
     #[command(flatten)]
-    pub subject: ScenarioArgs,
+    subject: ScenarioArgs,
     #[command(flatten)]
-    pub which: Which,
+    which: Which,
     #[command(flatten)]
-    pub sim: SimArg,
+    sim: SimArg,
     #[command(flatten)]
-    pub extent: Extent,
+    extent: Extent,
     #[command(flatten)]
-    pub jobs: Jobs,
+    jobs: Jobs,
     /// What every seed is to show; the exit code says whether it did.
     #[arg(long, value_enum, default_value_t = Expect::Pass)]
-    pub expect: Expect,
+    expect: Expect,
     /// Write what becomes of each seed to this file at once, one JSON object a line; in the order of the seeds at the end.
     #[arg(long, value_name = "FILE")]
-    pub out: Option<PathBuf>,
+    out: Option<PathBuf>,
     /// Go on with the sweep whose log --out names, if there is one: what is in it is not run again.
     #[arg(long, requires = "out")]
-    pub resume: bool,
+    resume: bool,
     #[command(flatten)]
-    pub reports: Reports,
-    #[command(flatten)]
-    pub whole: Whole,
+    reports: Reports,
     /// Run each seed in a process of its own: slower, and nothing can leak from one seed into another.
     #[arg(long, conflicts_with = "in_process")]
-    pub processes: bool,
+    processes: bool,
     /// Run all seeds in this process: a crash, or running out of memory, ends the sweep.
     #[arg(long)]
-    pub in_process: bool,
+    in_process: bool,
     /// How many seeds run both alone in a process and after others in one, and have to give the same [default: 1, and one more for each
     /// 50 seeds, up to 5].
     #[arg(long, value_name = "SEEDS")]
-    pub sample: Option<u64>,
+    sample: Option<u64>,
     /// Wall-clock seconds after which a seed counts as hung.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
-    pub watchdog: u64,
+    watchdog: u64,
     /// The most memory that a process of seeds may map, in MiB: a seed that needs more ends its process (on Linux;
     /// elsewhere there is no bound).
     #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
-    pub memory: u64,
+    memory: u64,
 }
 
 /// What a sweep has found so far, and where that is written.
@@ -102,17 +97,7 @@ impl Sweep {
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let scenario = self.subject.load()?;
         let system = self.which.or_that_of(&scenario)?;
-        let scenario = self.sim.apply(scenario, &[system])?;
-        Ok(self.of(&scenario, system, terminal)?.0)
-    }
-
-    /// The same, with a system; also returns which seeds are not as expected.
-    pub fn of(
-        &self,
-        scenario: &Scenario,
-        system: System,
-        terminal: &mut Terminal,
-    ) -> Result<(Exit, Vec<Trouble>), Failure> {
+        let scenario = &self.sim.apply(scenario, &[system])?;
         let seeds = self.extent.seeds()?;
         // One number: threads beyond the cores only make each seed slower.
         let jobs = self.jobs.count();
@@ -160,22 +145,16 @@ impl Sweep {
         }
         let why =
             if interrupt.is_asked() { Some("a signal".into()) } else { self.extent.end(started, booking.failures) };
-        booking.finish(started, (scenario, seeds), why, &|| interrupt.is_asked())
+        booking.finish(started, seeds, why)
     }
 
     /// The log, and what an earlier sweep has written to it.
     fn open_log(&self, header: &Header) -> Result<Option<(SweepLog, Log)>, Failure> {
         let Some(path) = &self.out else { return Ok(None) };
-        let is_new = !self.resume || !path.exists();
-        let opened = if self.resume {
-            SweepLog::resume(path, header)?
-        } else {
-            (SweepLog::create(path, header)?, Log::default())
-        };
-        if is_new {
-            pace::forget(path);
+        if self.resume {
+            return SweepLog::resume(path, header).map(Some);
         }
-        Ok(Some(opened))
+        Ok(Some((SweepLog::create(path, header)?, Log::default())))
     }
 
     fn isolation(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Result<Isolation, Failure> {
@@ -202,30 +181,19 @@ impl Sweep {
     }
 
     fn header(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Header {
-        let expected = scenario.expect.get(system.name()).or_else(|| scenario.expect.get(system.promises_as()));
         Header {
             scenario: scenario.name.clone(),
             scenario_digest: digest::of(&scenario.to_toml()),
             argument: self.subject.scenario.clone(),
             system: system.name().into(),
             sim: scenario.simulator(),
-            tolerate: expected.and_then(|expected| expected.tolerate.clone()),
+            tolerate: tolerance(scenario, system.name()).cloned(),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
             check_steps: self.subject.options().budget.steps,
             build: build().into(),
             part: self.extent.part(),
             is_open: self.extent.is_open(),
-        }
-    }
-
-    fn swept(&self, scenario: &Scenario, system: System) -> Swept {
-        Swept {
-            scenario: scenario.clone(),
-            argument: self.subject.scenario.clone(),
-            system,
-            options: self.subject.options(),
-            jobs: self.jobs.count(),
         }
     }
 
@@ -254,40 +222,20 @@ impl Booking<'_> {
     }
 
     /// Prints the summary, and how to go on if the sweep was stopped before its last seed.
-    fn finish(
-        self,
-        started: Instant,
-        (scenario, seeds): (&Scenario, Seeds),
-        why: Option<String>,
-        is_interrupted: &dyn Fn() -> bool,
-    ) -> Result<(Exit, Vec<Trouble>), Failure> {
-        let Booking { sweep, system, terminal, mut summary, log, mut unwritten, mut found, .. } = self;
+    fn finish(self, started: Instant, seeds: Seeds, why: Option<String>) -> Result<Exit, Failure> {
+        let Booking { sweep, terminal, mut summary, log, mut unwritten, mut found, .. } = self;
         let asked = if sweep.extent.is_open() { summary.seeds } else { seeds.count() };
         summary.finish(started.elapsed(), asked);
         // Time or failures may have been up just as the last seed ended: that stopped nothing.
         let is_whole = !sweep.extent.is_open() && summary.not_run == 0;
         summary.stopped = why.filter(|_| !is_whole);
         found.set_aside_tolerated(&summary);
-        let pace = Pace {
-            shard: sweep.extent.part().map(|part| part.shard),
-            seeds: summary.seeds - summary.resumed,
-            wall_s: summary.wall_s,
-            jobs: summary.jobs,
-        };
         let is_complete = log.is_none_or(SweepLog::finish);
-        found.paces = match &sweep.out {
-            Some(path) => pace::note(path, &pace),
-            None => vec![pace],
-        };
-        let swept = || Ok(sweep.swept(scenario, system));
-        sweep.whole.group(swept, &mut found, is_interrupted, &mut unwritten, terminal)?;
-        let resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
-        print(&summary, resume.as_deref(), terminal)?;
+        summary.resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
+        terminal.report(&summary)?;
         sweep.reports.write(&summary, &found, &mut unwritten, terminal)?;
-        sweep.whole.write(&summary, &found, &mut unwritten, terminal)?;
         let exit = unwritten.exit(sweep.expect.exit(&summary));
-        let exit = if is_complete || exit == Exit::Violation { exit } else { Exit::Harness };
-        Ok((exit, found.troubles))
+        Ok(if is_complete || exit == Exit::Violation { exit } else { Exit::Harness })
     }
 
     /// Adds one seed, in the order in which they end, and reports at once what is wrong with it.
@@ -316,7 +264,6 @@ impl Booking<'_> {
     /// Adds a seed that has an outcome.
     fn ran(&mut self, seed: u64, done: &Done, scenario: &Scenario) -> Result<(), Failure> {
         self.summary.add(&done.outcome);
-        self.found.coverage.add(&done.outcome);
         if let Some(log) = &mut self.log {
             log.add(seed, Ok(&done.line));
         }
@@ -327,12 +274,9 @@ impl Booking<'_> {
                 self.tell(Trouble::of_the_harness(seed, why.clone(), replay), scenario)?;
             }
         }
-        let (class, why) = match self.sweep.expect.complaint(&done.outcome, &self.summary) {
-            Some(complaint) => complaint,
-            None => {
-                self.found.fine.push(seed);
-                return Ok(());
-            }
+        let Some(trouble) = self.sweep.expect.trouble(&done.outcome, &self.summary) else {
+            self.found.fine.push(seed);
+            return Ok(());
         };
         let replay = match &done.recording {
             Some(text) if self.isolation.recorded.load(Ordering::Relaxed) < FILES => {
@@ -341,8 +285,7 @@ impl Booking<'_> {
             _ => None,
         };
         let replay = replay.unwrap_or_else(|| self.sweep.command(scenario, self.system, seed));
-        let symptoms = self.sweep.expect.symptoms(&done.outcome);
-        self.tell(Trouble { seed, why, replay, class, symptoms }, scenario)
+        self.tell(Trouble { replay, ..trouble }, scenario)
     }
 
     /// Records a violation and returns the command that replays it. It stays a violation if it cannot be recorded.
@@ -361,7 +304,7 @@ impl Booking<'_> {
     /// Says what is wrong with a seed, and counts it on the bar.
     fn tell(&mut self, trouble: Trouble, scenario: &Scenario) -> Result<(), Failure> {
         let terminal = &mut *self.terminal;
-        self.bar.suspend(|| tell(&trouble, terminal))?;
+        self.bar.suspend(|| terminal.report(&trouble))?;
         self.failures += u64::from(trouble.is_failure());
         self.found.troubles.push(trouble);
         self.bar.set_message(title(scenario, self.system, self.failures));
@@ -375,5 +318,5 @@ fn resume_command() -> String {
     if !words.iter().any(|word| word == "--resume") {
         words.push("--resume".into());
     }
-    format!("{} {}", program_name(), words.join(" "))
+    format!("{} {}", Program::current(), words.join(" "))
 }

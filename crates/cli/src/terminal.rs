@@ -3,6 +3,7 @@
 use super::exit::{Exit, Failure};
 use super::warn::warn;
 use super::{Format, Output};
+use crate::report::Report;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use schism::history::visible::visible;
 use schism_viewer::Style;
@@ -27,12 +28,17 @@ pub struct Terminal {
 
 impl Terminal {
     /// Looks at standard output, the locale and `NO_COLOR`.
-    pub fn new(output: Output) -> Terminal {
+    pub(crate) fn new(output: Output) -> Terminal {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let colour =
             stdout().is_terminal() && variable("NO_COLOR").is_none() && variable("TERM").as_deref() != Some("dumb");
         let style = Style { colour, unicode: !output.ascii && is_utf8(&variable) };
         Terminal { style, json: output.format == Format::Json, refused: None }
+    }
+
+    /// Writes a report as text or as JSON.
+    pub fn report(&mut self, report: &impl Report) -> Result<(), Failure> {
+        if self.json { self.line(&report.to_json()) } else { self.print(&report.to_text(self.style)) }
     }
 
     /// Writes text; control characters are escaped, except for our own colours.
@@ -50,7 +56,7 @@ impl Terminal {
 
     /// The exit code of a command that found this. A reader who left is no error; an output that is lost is one, but
     /// never hides a violation.
-    pub fn exit(&mut self, found: Exit) -> Exit {
+    pub(crate) fn exit(&mut self, found: Exit) -> Exit {
         if self.refused.is_none() {
             self.refused = stdout().lock().flush().err();
         }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// `release` if the cargo profile of this build inherits from release, else `debug`.
-pub const PROFILE: &str = env!("SCHISM_PROFILE");
+const PROFILE: &str = env!("SCHISM_PROFILE");
 
 /// Totals over the seeds of a sweep. Field names are those of the JSON summary.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -53,6 +53,9 @@ pub struct Summary {
     /// What ended the sweep before its last seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
+    /// The command that continues a sweep that was stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resume: Option<String>,
     /// Operations acknowledged.
     pub acked: u64,
     /// Operations that definitely failed.
@@ -89,7 +92,7 @@ pub struct Summary {
     pub nodes: usize,
     /// Nodes and client hosts.
     pub hosts: usize,
-    /// The profile of the build: [`PROFILE`].
+    /// The profile of the build: `release` or `debug`.
     pub profile: &'static str,
     /// The distribution of each figure over the seeds: a total hides that a fault never happened in most runs.
     pub per_seed: BTreeMap<&'static str, Spread>,
@@ -215,29 +218,12 @@ impl Summary {
 
     /// Adds a seed that has no outcome.
     pub fn add_none(&mut self, how: How) {
+        self.seeds += 1;
         match how {
-            How::Refused => self.add_panic(),
-            How::Died => self.add_death(),
-            How::Hung => self.add_hang(),
+            How::Refused => self.panics += 1,
+            How::Died => self.deaths += 1,
+            How::Hung => self.hangs += 1,
         }
-    }
-
-    /// Adds a seed that yielded no run because the harness panicked or refused.
-    pub fn add_panic(&mut self) {
-        self.seeds += 1;
-        self.panics += 1;
-    }
-
-    /// Adds a seed that hung.
-    pub fn add_hang(&mut self) {
-        self.seeds += 1;
-        self.hangs += 1;
-    }
-
-    /// Adds a seed that crashed its process.
-    pub fn add_death(&mut self) {
-        self.seeds += 1;
-        self.deaths += 1;
     }
 
     /// Adds whether the same seed gave the same in another process.
@@ -287,21 +273,20 @@ fn never_together(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::report::sample;
+    use crate::fixture;
 
     #[test]
     fn a_summary_counts_seeds_by_what_became_of_them() {
         let mut summary = Summary::new("split-brain", "dual-primary", 2);
-        let scenario = sample::scenario();
-        for seed in 0..3 {
-            summary.add(&sample::run(&scenario, "dual-primary", seed).outcome);
-        }
-        let mut fine = sample::run(&scenario, "raft", 3).outcome;
+        let mut failing = Outcome { leader_changes: 0, ..fixture::failing().outcome };
+        failing.violations.retain(|violation| violation.check == CheckName::SplitBrain);
+        (0..3).for_each(|_| summary.add(&failing));
+        let mut fine = Outcome { leader_changes: 1, ..fixture::outcome(3) };
         fine.liveness = Liveness::Failed;
         summary.add(&fine);
-        summary.add_panic();
-        summary.add_hang();
-        summary.add_death();
+        summary.add_none(How::Refused);
+        summary.add_none(How::Hung);
+        summary.add_none(How::Died);
         summary.add_compared(2, true);
         summary.add_compared(1, false);
         summary.finish(Duration::from_secs(2), 9);
@@ -310,7 +295,8 @@ mod tests {
         assert_eq!((summary.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
         assert_eq!(summary.liveness_failures, 1);
         assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3)]));
-        assert_eq!(summary.operations, 4000);
+        let operations = |outcome: &Outcome| outcome.acked + outcome.failed + outcome.unknown;
+        assert_eq!(summary.operations, 3 * operations(&failing) + operations(&fine));
         assert_eq!(summary.seeds_per_minute, 210.0);
         assert_eq!(summary.per_seed["leader_changes"], Spread { min: 0, median: 0, max: 1, zero: 3 });
     }
@@ -318,9 +304,9 @@ mod tests {
     #[test]
     fn the_speed_of_a_resumed_sweep_is_that_of_its_own_seeds() {
         let mut summary = Summary::new("split-brain", "raft", 2);
-        let outcome = sample::run(&sample::scenario(), "raft", 3).outcome;
+        let outcome = fixture::outcome(3);
         summary.add(&outcome);
-        summary.add_hang();
+        summary.add_none(How::Hung);
         summary.resume();
         summary.add(&outcome);
         summary.finish(Duration::from_secs(1), 3);
