@@ -211,8 +211,8 @@ fn a_fault_that_duplicates_says_that_it_cannot_act_on_a_stream() {
     let ineffective = |messages: &str| {
         let world = plan(&scenario(messages), 3).world;
         let (evidence, ()) = simulate(&world, &Rc::new(two([listener, counter], &Log::default()))).unwrap();
-        let found = schism::run::ineffective::check(&world, &evidence.trace);
-        found.into_iter().map(|(_, ineffective)| ineffective.why).collect::<Vec<String>>()
+        let found = schism::run::vacuity::ineffective::check(&world, &evidence.trace);
+        found.into_iter().map(|reason| reason.why).collect::<Vec<String>>()
     };
     let alone = ineffective("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");
     assert!(alone.len() == 1 && alone[0].contains("duplication cannot act"), "{alone:?}");

@@ -1,5 +1,6 @@
 //! Why a test fails, as data; `story.rs` puts it into words.
 
+use crate::run::vacuity::tally::Shortfall;
 use crate::shrink::{Failed, Shrunk};
 use std::path::PathBuf;
 
@@ -8,27 +9,7 @@ pub(super) enum Failure {
     /// A run broke something.
     Broken(Box<Broken>),
     /// Nothing broke, but too many runs prove nothing.
-    Inconclusive {
-        /// The first such seed.
-        seed: u64,
-        /// Why.
-        why: String,
-        /// How many seeds there are like it.
-        count: u64,
-        /// Of how many.
-        seeds: u64,
-        /// How many the test bears.
-        most: u64,
-    },
-    /// What any seed may lack, all of them lacked.
-    Never {
-        /// The first seed.
-        seed: u64,
-        /// What it lacked.
-        why: String,
-        /// How many seeds there are.
-        seeds: u64,
-    },
+    Inconclusive(Shortfall),
     /// The test could not be carried out, or two runs of one seed differ.
     Harness(String),
 }

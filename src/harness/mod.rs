@@ -29,7 +29,6 @@
 //! * `progress`: how far a test is, for somebody who waits.
 //! * `runner`: one run, on a thread of its own or in a process of its own.
 //! * `prints`: what nodes print and log while one seed is replayed.
-//! * `doubts`: what follows from seeds that prove nothing.
 //! * `worth`: what a passing test says of its seeds.
 //! * `runs`: which runs are made, in which order, and what fails the test.
 //! * `test`: the test, which puts all of this together.
@@ -43,7 +42,6 @@ mod play;
 pub mod prelude;
 mod prints;
 mod progress;
-mod reasons;
 mod runner;
 mod runs;
 mod script;
@@ -56,8 +54,9 @@ mod test;
 mod variables;
 mod worth;
 
+pub use crate::run::vacuity::tally::Inconclusive;
 pub use cluster::{Fresh, Tested, subject};
 pub use script::{Begun, Cluster, Ending, Names};
 pub use service::{Answer, Call, KeyValue, Object, Service, Unanswered};
-pub use settings::{Inconclusive, Isolation, Place};
+pub use settings::{Isolation, Place};
 pub use test::Test;

@@ -2,7 +2,6 @@
 
 use super::failure::{Broken, Failure, Origin, Smaller};
 use super::progress::Progress;
-use super::reasons::Tally;
 use super::runner::{Candidates, Case, HANG, Ran, Runner, Wish};
 use super::settings::{Isolation, Settings};
 use super::story;
@@ -11,6 +10,7 @@ use super::worth::Worth;
 use crate::report::file::write_whole;
 use crate::report::recording::with_digest;
 use crate::rng::seeds::{SEED, Seeds};
+use crate::run::vacuity::tally::Tally;
 use crate::scenario::{self, Scenario};
 use crate::shrink::{Limits, Shrunk, Size, again, shrink};
 use schism_viewer::event::what_differs;
@@ -72,12 +72,15 @@ impl Runs {
                     let origin = Origin::Seed { seed: *seed, count, seeds: seeds.count() };
                     return Err(Failure::Broken(Box::new(self.broken(origin, &ran, jobs))));
                 }
-                tally.add(*seed, &ran);
+                tally.add(*seed, &ran.reasons);
                 worth.add(&ran.situations);
                 on_files.extend(ran.on_files);
             }
         }
-        tally.verdict(self.settings().inconclusive, !is_one && seeds.count() >= self.settings().seeds)?;
+        let is_whole = !is_one && seeds.count() >= self.settings().seeds;
+        if let Some(shortfall) = tally.shortfall(self.settings().inconclusive, is_whole) {
+            return Err(Failure::Inconclusive(shortfall));
+        }
         if let Some(note) = tally.note() {
             story::note(self.settings(), &note);
         }

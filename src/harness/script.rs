@@ -3,7 +3,7 @@
 use super::service::{Service, Unanswered};
 use super::stage::{Op, Ret, Stage};
 use crate::fault::chaos::Chaos;
-use crate::fault::kind::{Family, Flaps};
+use crate::fault::kind::Flaps;
 use crate::fault::kinds::{FaultKind, Isolate, Kill, Latency, Messages, OneWay, Partition, Pause, PowerLoss};
 use crate::fault::topology::{Resolved, Target};
 use crate::host::Host;
@@ -247,7 +247,7 @@ impl<S: Service> Cluster<S> {
 
     /// Ends every fault of links: cuts, delays, losses. Processes stay as they are.
     pub fn heal(&self) {
-        self.end_all(|kind| matches!(kind.description().family, Family::Cut | Family::Delay | Family::Messages));
+        self.end_all(|kind| kind.description().family.affects_links());
     }
 
     /// Kills the process of a node. What it wrote to its disk stays.

@@ -1,6 +1,7 @@
 //! What a test says of itself, as plain data: where it stands, which scenario it runs, and how.
 
 use crate::check::linearizability::Budget;
+use crate::run::vacuity::tally::Inconclusive;
 
 /// Where a test stands: what `#[schism::test]` knows about the function.
 #[derive(Debug, Clone)]
@@ -25,18 +26,6 @@ pub enum Isolation {
     Process,
     /// All runs in the test's process, each on a thread: for code that starts its tasks with `Host::spawn` only.
     Thread,
-}
-
-/// What becomes of a test some of whose seeds prove nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub enum Inconclusive {
-    /// It fails.
-    #[default]
-    Fail,
-    /// It passes, whatever the runs lacked, and says so on standard error.
-    Allow,
-    /// It passes if they are no more than this share of all seeds, from 0 to 1.
-    UpTo(f64),
 }
 
 /// All that the attribute says.

@@ -6,6 +6,7 @@ use super::failure::{Broken, Failure, Origin, Smaller};
 use super::settings::Settings;
 use super::variables::{REPLAY, SAVE, SHRINK};
 use crate::rng::seeds::SEED;
+use crate::run::vacuity::tally::Shortfall;
 use crate::shrink::names;
 use schism_viewer::style::wrap;
 use std::path::Path;
@@ -47,7 +48,7 @@ fn lines(test: &Settings, failure: &Failure) -> Vec<String> {
             format!("{name} could not be run:\n{why}").lines().map(str::to_owned).collect()
         }
         Failure::Harness(why) => text(&format!("{name} could not be run: {why}"), LINES, 0),
-        Failure::Inconclusive { seed, why, count, seeds, most } => {
+        Failure::Inconclusive(Shortfall { seed, why, count, seeds, tolerated: Some(most) }) => {
             let borne = if *most > 0 { format!(", more than the {most} that it tolerates") } else { String::new() };
             let mut lines = vec![format!(
                 "{name} is inconclusive: nothing failed, but {count} of {seeds} seeds prove nothing{borne}"
@@ -57,7 +58,7 @@ fn lines(test: &Settings, failure: &Failure) -> Vec<String> {
             lines.push("to tolerate some of them: inconclusive = 0.1 (a share of the seeds), or \"allow\"".into());
             lines
         }
-        Failure::Never { seed, why, seeds } => {
+        Failure::Inconclusive(Shortfall { seed, why, seeds, tolerated: None, .. }) => {
             let mut lines =
                 vec![format!("{name} is inconclusive: nothing failed, but of {seeds} seeds none had it all")];
             lines.extend(text(&format!("under each of them, as under seed {seed}: {why}"), EVIDENCE, 2));

@@ -1,13 +1,12 @@
 //! All checks on the evidence of a run, and the verdict.
 
-use super::outcome::{Liveness, Outcome, Reason, ReasonKind, Run, Verdict};
+use super::outcome::{Liveness, Outcome, Run, Verdict};
 use super::plan::Plan;
 use super::subject::{Judged, Options, Subject};
-use super::{figures, ineffective, majorities, outages, situations, unstruck, untried};
+use super::vacuity::{self, Case, Reason};
+use super::{figures, majorities, outages, situations};
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
-use crate::fault::kind::Family;
 use crate::fault::kinds::FaultKind;
-use crate::fault::model::{Fault, Ineffective};
 use crate::history::{History, Status};
 use crate::host::processes::Panic;
 use crate::scenario::{Scenario, Situation};
@@ -27,20 +26,11 @@ pub fn judge(
     let case = Case { scenario, subject, plan: &plan, evidence: &evidence, history: &history };
     let findings = case.findings(options);
     let situations = situations::count(&plan.world, &evidence.trace, &history);
-    let reasons = case.reasons(&findings, &situations);
+    let reasons = vacuity::reasons(&case, findings.linearizable.is_some(), &situations);
     let outcome = case.outcome(findings, &reasons, situations);
     let Evidence { simulator, trace, message_faults, bytes_between_nodes, .. } = evidence;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
     Run { scenario, plan, outcome, message_faults, trace, history, reasons, bytes_between_nodes }
-}
-
-/// The evidence.
-struct Case<'a> {
-    scenario: &'a Scenario,
-    subject: &'a Subject,
-    plan: &'a Plan,
-    evidence: &'a Evidence,
-    history: &'a History,
 }
 
 /// What the checks say.
@@ -139,81 +129,6 @@ impl Case<'_> {
             (false, false) => Liveness::NotRequired,
         };
         (liveness, report.recovered_ns.map(|ns| ns / 1_000_000))
-    }
-
-    /// What the run lacked, so that passing every check would prove nothing.
-    fn reasons(&self, findings: &Findings, situations: &BTreeMap<Situation, u64>) -> Vec<Reason> {
-        let unanswered = findings.linearizable.is_none().then(|| {
-            let why = "not checked: the search for an order of the operations spent its budget of steps or memory before it had \
-                       an answer; give it more (check_steps, check_memory_mb), or let clients ask for less on each key";
-            let why = why.to_owned();
-            Reason::new(ReasonKind::Answer, why)
-        });
-        let script = &self.plan.load.script;
-        // What is left of a violation once it is shrunk may be an operation or two.
-        let last_planned = script.last().filter(|_| !untried::is_recorded_violation(self.scenario));
-        let vacuity = check::vacuity::Params {
-            planned: last_planned.map_or(0, |_| script.len()),
-            last_planned: last_planned.map_or(u32::MAX, |op| op.id),
-            last_fault_end_ns: self.plan.world.timeline().last_end_ns().unwrap_or(0),
-            // Somebody else's service may have one node that does everything.
-            two_leaders: self.scenario.nemesis.is_some() && !self.subject.cluster.is_apart(),
-        };
-        let vacuous = check::vacuity::check(self.history, &vacuity).into_iter().map(|(what, why)| {
-            let what = match what {
-                check::vacuity::ReasonKind::Answers => ReasonKind::Service,
-                check::vacuity::ReasonKind::SecondLeader => ReasonKind::SecondLeader,
-            };
-            Reason::new(what, why)
-        });
-        let told = self.evidence.ineffective.iter().cloned().map(|ineffective| (ReasonKind::Power, ineffective));
-        let seen = ineffective::check(&self.plan.world, &self.evidence.trace).into_iter().map(|(what, ineffective)| {
-            let what = match what {
-                ineffective::ReasonKind::Role => ReasonKind::Role,
-                ineffective::ReasonKind::Target => ReasonKind::Power,
-            };
-            (what, ineffective)
-        });
-        let idle = told.chain(seen).filter(|(what, ineffective)| !self.is_excused(*what, &ineffective.kind));
-        let idle = idle.map(|(what, Ineffective { why, kind })| Reason { what, why, kind: Some(kind) });
-        let untried = unstruck::find(&self.plan.world, self.evidence);
-        let untried = untried::check(self.scenario, self.plan, self.history, self.subject.object.is_none(), &untried);
-        let untried = untried.into_iter().map(|Ineffective { why, kind }| Reason {
-            what: ReasonKind::Trial,
-            why,
-            kind: Some(kind),
-        });
-        let is_missing = |situation: &&Situation| situations[*situation] == 0;
-        let missing = self.scenario.situations.iter().filter(is_missing).map(|situation| {
-            let why = format!("{} never occurred, and is required", situation.name());
-            Reason::new(ReasonKind::Situation(*situation), why)
-        });
-        let differs = self.subject.cluster.differs().map(|why| Reason::new(ReasonKind::Repetition, why));
-        let lacking = unanswered.into_iter().chain(vacuous).chain(idle).chain(untried).chain(missing);
-        lacking.chain(differs).collect()
-    }
-
-    /// A nemesis knows nothing of systems. What it has drawn of a kind that this one has nothing for is no reason to doubt the run
-    /// if other faults could act; a fault that the scenario names itself is.
-    fn is_excused(&self, what: ReasonKind, kind: &str) -> bool {
-        let capabilities = self.subject.cluster.capabilities();
-        let sort = FaultKind::DESCRIPTIONS.iter().find(|sort| sort.name == kind);
-        let is_of = |families: &[Family]| sort.is_some_and(|sort| families.contains(&sort.family));
-        // Nothing is ever sent on the links that it strikes.
-        let is_idle_link = what == ReasonKind::Power && is_of(&[Family::Cut, Family::Delay, Family::Messages]);
-        let is_lacking = match what {
-            ReasonKind::Role => !capabilities.leader,
-            ReasonKind::Power => {
-                is_idle_link || sort.is_some_and(|sort| !ineffective::allows(capabilities, sort.family))
-            }
-            _ => false,
-        };
-        let can_strike = |fault: &Fault| ineffective::can_strike(capabilities, &fault.kind);
-        let is_such = |fault: &Fault| is_idle_link && fault.kind.name() == kind;
-        let is_named =
-            self.scenario.faults.iter().any(|fault| fault.kind.name() == kind && (is_idle_link || !can_strike(fault)));
-        let is_drawn = self.scenario.nemesis.is_some() && !is_named;
-        is_lacking && is_drawn && self.plan.faults().iter().any(|fault| can_strike(fault) && !is_such(fault))
     }
 
     /// The judgement and the figures.

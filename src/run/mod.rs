@@ -2,8 +2,7 @@
 //!
 //! * [`plan`](mod@plan): what the generators of a scenario make of a seed.
 //! * [`judge`](mod@judge): every check, and the verdict.
-//! * [`ineffective`]: faults that could have no effect on a system. `unstruck`: those whose moment never came.
-//! * `untried`: those under which nothing was tried.
+//! * [`vacuity`]: why a run is inconclusive.
 //! * `majorities`: which majorities faults left connected.
 //! * [`figures`]: what is counted.
 //! * `outages`: for how long nobody could write, by fault.
@@ -16,7 +15,6 @@
 mod answers;
 pub mod compare;
 pub mod figures;
-pub mod ineffective;
 pub mod judge;
 pub mod life;
 mod majorities;
@@ -28,14 +26,14 @@ pub mod repeat;
 pub mod situations;
 mod subject;
 pub mod system;
-mod unstruck;
-mod untried;
+pub mod vacuity;
 
 pub use compare::{Comparison, Difference, compare, compare_while};
-pub use outcome::{Availability, Counters, Liveness, Outage, Outcome, Reason, ReasonKind, Run, Served, Verdict};
+pub use outcome::{Availability, Counters, Liveness, Outage, Outcome, Run, Served, Verdict};
 pub use plan::{Plan, deployment, plan};
 pub use subject::{Judge, Judged, Options, Subject};
 pub use system::System;
+pub use vacuity::{Reason, ReasonKind};
 
 pub use crate::sim::Simulator;
 

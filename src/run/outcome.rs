@@ -1,6 +1,7 @@
 //! What a run yields.
 
 use super::plan::Plan;
+use super::vacuity::Reason;
 use crate::check::{CheckName, Violation};
 use crate::fault::chaos::MessageFault;
 use crate::history::History;
@@ -51,47 +52,6 @@ impl Run {
         };
         Scenario { explicit: Some(explicit), ..self.scenario.clone() }
     }
-}
-
-/// A reason why a run proves nothing, or less than it should.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reason {
-    /// What it lacked.
-    pub what: ReasonKind,
-    /// The same in a sentence.
-    pub why: String,
-    /// The kind of fault that could have no effect, by its name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kind: Option<String>,
-}
-
-impl Reason {
-    /// A doubt that is about no fault.
-    pub fn new(what: ReasonKind, why: String) -> Reason {
-        Reason { what, why, kind: None }
-    }
-}
-
-/// What a run lacked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ReasonKind {
-    /// The checker's budget ended before it had an answer.
-    Answer,
-    /// Too few operations were acknowledged.
-    Service,
-    /// Only one leader acknowledged operations: no failover was survived. Other seeds may have one.
-    SecondLeader,
-    /// A situation that the scenario requires did not occur. Under other seeds it may.
-    Situation(Situation),
-    /// A fault names a role that no node ever claimed.
-    Role,
-    /// A fault could have no effect on this system.
-    Power,
-    /// Under a fault clients asked for too little, or it was over before anybody could notice it.
-    Trial,
-    /// A node answered otherwise when it was asked the same again: what it did is no function of the seed.
-    Repetition,
 }
 
 /// The judgement on a run.

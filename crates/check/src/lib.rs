@@ -15,7 +15,6 @@ pub mod primaries;
 pub mod raft;
 pub mod split_brain;
 pub mod transactions;
-pub mod vacuity;
 pub mod versions;
 
 use schism_trace::{Event, HostId, MessageId, Trace, What};

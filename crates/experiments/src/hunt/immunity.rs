@@ -6,7 +6,7 @@ use schism::fault::kind::Family;
 use schism::fault::kinds::FaultKind;
 use schism::fault::model::Fault;
 use schism::fault::topology::{TargetRole, Topology};
-use schism::run::{Reason, ReasonKind, ineffective};
+use schism::run::vacuity::{Reason, ReasonKind, ineffective};
 use schism::scenario::Scenario;
 use schism::systems::Capabilities;
 use schism::trace::{HostId, Role, Trace, What};

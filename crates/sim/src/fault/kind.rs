@@ -109,6 +109,13 @@ pub enum Family {
     Members,
 }
 
+impl Family {
+    /// Whether faults of this family act on links, not on nodes.
+    pub fn affects_links(self) -> bool {
+        matches!(self, Family::Cut | Family::Delay | Family::Messages)
+    }
+}
+
 /// Whether the nemesis may choose a kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(tag = "drawn", content = "because", rename_all = "snake_case")]

@@ -5,24 +5,17 @@
 //!
 //! The host reports what shows only during the run (a pause that some tasks escape).
 
+use super::reason::{Reason, ReasonKind};
 use crate::fault::fold::{Resolved, links_of};
 use crate::fault::kind::Family;
 use crate::fault::kinds::{FaultKind, Messages};
-use crate::fault::model::Ineffective;
+use crate::fault::model::{Fault, Ineffective};
 use crate::fault::topology::TargetRole;
+use crate::scenario::Scenario;
 use crate::sim::World;
 use crate::systems::Capabilities;
 use crate::trace::{HostId, MessageKind, Role, Trace, What};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Why a fault could not act.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReasonKind {
-    /// It names a role, and no node ever recorded that it leads.
-    Role,
-    /// The system does not use what it breaks.
-    Target,
-}
 
 /// What to do about a fault on a role that no node claims.
 const ROLE_CURE: &str = "call Host::record_role(Role::Primary, Scope::All, term) where a node begins to lead, and \
@@ -42,13 +35,13 @@ pub fn allows(capabilities: Capabilities, family: Family) -> bool {
 }
 
 /// Whether a system has what this fault strikes, as far as it says so itself.
-pub fn can_strike(capabilities: Capabilities, fault: &FaultKind) -> bool {
+fn can_strike(capabilities: Capabilities, fault: &FaultKind) -> bool {
     let names_role = [TargetRole::Leader, TargetRole::Follower].iter().any(|role| fault.names(*role));
     allows(capabilities, fault.description().family) && (capabilities.leader || !names_role)
 }
 
 /// The faults of a world that could have no effect, in the order of the sentences that say why.
-pub fn check(world: &World, trace: &Trace) -> Vec<(ReasonKind, Ineffective)> {
+pub fn check(world: &World, trace: &Trace) -> Vec<Reason> {
     let topology = &world.topology;
     let is_node = |host: HostId| (1..=topology.nodes).contains(&host.index());
     // Which of the two (nodes to nodes, clients with nodes) ever sent a message that faults can reach.
@@ -77,7 +70,7 @@ pub fn check(world: &World, trace: &Trace) -> Vec<(ReasonKind, Ineffective)> {
         _ => None,
     });
     if has_streams_only && bursts.chain([world.baseline]).any(|chaos| chaos.only_duplicates()) {
-        reasons.insert(Ineffective::of::<Messages>(NO_DUPLICATES), ReasonKind::Target);
+        reasons.insert(Ineffective::of::<Messages>(NO_DUPLICATES), ReasonKind::Power);
     }
     for fault in faults {
         let name = fault.kind.name();
@@ -94,7 +87,7 @@ pub fn check(world: &World, trace: &Trace) -> Vec<(ReasonKind, Ineffective)> {
         if fault.kind.is_disk() && !has_disk {
             let why =
                 format!("{name} cannot act: no node keeps its data on its host's disk (Host::folder, Host::disk)");
-            reasons.insert(ineffective(why), ReasonKind::Target);
+            reasons.insert(ineffective(why), ReasonKind::Power);
         }
         let concerned: BTreeSet<bool> =
             links_of(&fault.kind, topology, None).into_iter().map(|(from, to)| is_node(from) && is_node(to)).collect();
@@ -103,8 +96,25 @@ pub fn check(world: &World, trace: &Trace) -> Vec<(ReasonKind, Ineffective)> {
             let why = format!(
                 "{name} cannot act: nothing was sent {between} through the host (Host::connect, Host::transport)"
             );
-            reasons.insert(ineffective(why), ReasonKind::Target);
+            reasons.insert(ineffective(why), ReasonKind::Power);
         }
     }
-    reasons.into_iter().map(|(ineffective, what)| (what, ineffective)).collect()
+    reasons.into_iter().map(|(ineffective, what)| Reason::from_fault(what, ineffective)).collect()
+}
+
+/// Whether an ineffective fault leaves the run conclusive. The nemesis knows nothing about systems, so a fault that it drew is
+/// excused if other `faults` of the run could act. A fault that the scenario names is never excused.
+pub(super) fn is_excused(reason: &Reason, scenario: &Scenario, faults: &[Fault], capabilities: Capabilities) -> bool {
+    let is_same_kind = |name: &str| reason.kind.as_deref() == Some(name);
+    let family = FaultKind::DESCRIPTIONS.iter().find(|kind| is_same_kind(kind.name)).map(|kind| kind.family);
+    // Nothing is ever sent on the links that it affects.
+    let is_idle_link = reason.what == ReasonKind::Power && family.is_some_and(Family::affects_links);
+    let is_lacking = match reason.what {
+        ReasonKind::Role => !capabilities.leader,
+        _ => is_idle_link || family.is_some_and(|family| !allows(capabilities, family)),
+    };
+    let can_act =
+        |fault: &Fault| can_strike(capabilities, &fault.kind) && !(is_idle_link && is_same_kind(fault.kind.name()));
+    let is_named = scenario.faults.iter().any(|fault| is_same_kind(fault.kind.name()) && !can_act(fault));
+    is_lacking && scenario.nemesis.is_some() && !is_named && faults.iter().any(can_act)
 }

@@ -1,7 +1,8 @@
-//! Vacuity: a run in which too little happened proves nothing, however many checks pass.
+//! Requires that enough operations were acknowledged.
 
+use super::reason::{Reason, ReasonKind};
 use crate::history::{History, Operation};
-use schism_trace::kv::Key;
+use crate::kv::Key;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One in so many of the planned operations must be acknowledged. Long faults keep clients waiting, so many may never be sent.
@@ -9,7 +10,7 @@ const PLANNED: usize = 10;
 
 /// What a run must have done to count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Params {
+pub(super) struct Params {
     /// How many operations clients were to request.
     pub planned: usize,
     /// The greatest id of these. What clients ask after the faults, to see whether they are served again, has greater ones, and says
@@ -21,17 +22,8 @@ pub struct Params {
     pub two_leaders: bool,
 }
 
-/// What a run lacked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReasonKind {
-    /// Too little was acknowledged: in all, or of some key after the last fault.
-    Answers,
-    /// Only one leader acknowledged anything.
-    SecondLeader,
-}
-
 /// The requirements that the run did not meet, each with a sentence; empty if the run counts.
-pub fn check(history: &History, params: &Params) -> Vec<(ReasonKind, String)> {
+pub(super) fn check(history: &History, params: &Params) -> Vec<Reason> {
     let mut reasons = Vec::new();
     let acked = history.operations.iter().filter(|operation| operation.outcome().is_some());
     let planned = |operation: &&Operation| operation.id <= params.last_planned;
@@ -45,20 +37,20 @@ pub fn check(history: &History, params: &Params) -> Vec<(ReasonKind, String)> {
     };
     if sent == 0 || acked_count * 2 < sent {
         let why = format!("only {acked_count} of {sent} operations were acknowledged, less than half");
-        reasons.push((ReasonKind::Answers, why));
+        reasons.push(Reason::new(ReasonKind::Service, why));
     } else if acked_count * PLANNED < params.planned && waited_ns(false) >= waited_ns(true) {
         let why = format!(
             "only {acked_count} of {} planned operations were acknowledged, less than one in {PLANNED}; most were never sent, since \
              their clients still waited for others",
             params.planned
         );
-        reasons.push((ReasonKind::Answers, why));
+        reasons.push(Reason::new(ReasonKind::Service, why));
     }
     if params.two_leaders {
         let leaders: BTreeSet<_> = acked.clone().filter_map(|operation| operation.acknowledger()).collect();
         if leaders.len() < 2 {
             let why = format!("operations were acknowledged by {} leader, not by two", leaders.len());
-            reasons.push((ReasonKind::SecondLeader, why));
+            reasons.push(Reason::new(ReasonKind::SecondLeader, why));
         }
     }
     let mut served_after: BTreeMap<Key, bool> = BTreeMap::new();
@@ -69,7 +61,7 @@ pub fn check(history: &History, params: &Params) -> Vec<(ReasonKind, String)> {
     if let Some((key, _)) = served_after.iter().find(|(_, served)| !**served) {
         let count = served_after.values().filter(|served| !**served).count();
         let why = format!("no operation on {key} was acknowledged after the last fault ({count} such keys)");
-        reasons.push((ReasonKind::Answers, why));
+        reasons.push(Reason::new(ReasonKind::Service, why));
     }
     reasons
 }
@@ -78,8 +70,8 @@ pub fn check(history: &History, params: &Params) -> Vec<(ReasonKind, String)> {
 mod tests {
     use super::*;
     use crate::history::{Acknowledger, Status};
-    use schism_trace::HostId;
-    use schism_trace::kv::{Op, Response, Tag};
+    use crate::kv::{Op, Response, Tag};
+    use crate::trace::HostId;
 
     fn get(key: u32, start_ns: u64, by: Option<(u16, u64)>) -> Operation {
         let ok = |(node, term)| Status::Ok {
@@ -123,7 +115,7 @@ mod tests {
         let params = Params { planned: 3, last_planned: 0, last_fault_end_ns: 100, two_leaders: false };
         let two_keys = History { operations: vec![get(1, 100, a), get(2, 99, a), get(3, 0, a)] };
         let why = "no operation on k2 was acknowledged after the last fault (2 such keys)";
-        assert_eq!(check(&two_keys, &params), [(ReasonKind::Answers, why.to_owned())]);
+        assert_eq!(check(&two_keys, &params), [Reason::new(ReasonKind::Service, why.to_owned())]);
     }
 
     #[test]
@@ -132,7 +124,7 @@ mod tests {
             let after = (1..9).map(|id| Operation { id, ..get(1, 100, Some((1, 1))) });
             let history = History { operations: before.iter().copied().chain(after).collect() };
             let params = Params { planned, last_planned: 0, last_fault_end_ns: 100, two_leaders: false };
-            check(&history, &params).into_iter().map(|(_, why)| why).collect::<Vec<_>>().join("; ")
+            check(&history, &params).into_iter().map(|reason| reason.why).collect::<Vec<_>>().join("; ")
         };
         let (answered, unanswered) = (get(1, 0, Some((1, 1))), get(1, 0, None));
         assert_eq!(

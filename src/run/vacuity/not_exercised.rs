@@ -1,19 +1,17 @@
 //! Faults under which nothing was tried. If every answer would have been the same without a fault, the run proves nothing about it.
 //!
-//! Three things must have happened for that. The fault struck at all (`unstruck`). Somebody could notice: a process or a disk that fails and a clock that is
+//! Three things must have happened for that. The fault struck at all (`not_fired`). Somebody could notice: a process or a disk that fails and a clock that is
 //! wrong are noticed at once, but a link, a pause or a slow disk only by who waits in vain, and no node gives up on another before the shortest election time-out. And
 //! clients asked for things that could turn out wrong: one answer alone contradicts none, and what was written shows only to who reads it.
 //!
-//! A fault that the scenario names itself must have been tried; of those that a nemesis draws, one. A recorded run gets the verdict
-//! that it got before. But a recorded violation, and what is left of one once it is shrunk, is run to see whether it comes again, so
-//! that nothing is asked of it.
+//! Every fault that the scenario names must have been exercised; of those that a nemesis draws, one is enough.
 
-use super::plan::Plan;
-use crate::fault::kind::Family;
-use crate::fault::kinds::{FaultKind, Pause, SlowDisk};
-use crate::fault::model::{Fault, Ineffective};
+use super::reason::{Reason, ReasonKind};
+use crate::fault::kinds::FaultKind;
+use crate::fault::model::Fault;
 use crate::history::{History, Operation};
 use crate::kv::{Key, Op};
+use crate::run::plan::Plan;
 use crate::scenario::{Scenario, Timing};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,16 +44,16 @@ struct Asked {
     overwritten_ns: Option<u64>,
 }
 
-/// The faults about which the run proves nothing, each with the reason.
-/// `unstruck` are those that never struck anything, in a few words each.
-pub fn check(
+/// Returns a reason for each fault about which the run proves nothing. `not_fired` describes the faults that had no effect, by
+/// schedule index.
+pub(super) fn check(
     scenario: &Scenario,
     plan: &Plan,
     history: &History,
     is_store: bool,
-    unstruck: &BTreeMap<usize, &str>,
-) -> Vec<Ineffective> {
-    if is_recorded_violation(scenario) || (scenario.faults.is_empty() && scenario.nemesis.is_none()) {
+    not_fired: &BTreeMap<usize, &str>,
+) -> Vec<Reason> {
+    if scenario.faults.is_empty() && scenario.nemesis.is_none() {
         return Vec::new();
     }
     let mut holds_ns = BTreeMap::new();
@@ -65,41 +63,34 @@ pub fn check(
     let are_several = plan.load.client_count() > 1;
     let trial = Trial { timing: &scenario.timing, history, is_store, are_several, holds_ns };
     let faults = plan.faults();
-    let kinds = faults.iter().enumerate().map(|(at, fault)| {
-        let never = unstruck.get(&at).map(|why| format!("{why}: {fault}"));
-        let why = never.or_else(|| trial.kinds(fault))?;
-        Some((scenario.faults.contains(fault), Ineffective { why, kind: fault.kind.name().to_owned() }))
-    });
-    let kinds: Vec<Option<(bool, Ineffective)>> = kinds.collect();
-    let is_all = kinds.iter().all(Option::is_some);
-    let (named, drawn): (Vec<_>, Vec<_>) = kinds.into_iter().flatten().partition(|(is_named, _)| *is_named);
-    let mut untried: Vec<Ineffective> =
-        named.into_iter().chain(drawn.into_iter().take(usize::from(is_all))).map(|(_, untried)| untried).collect();
-    // Without a nemesis, whatever is missing is an aimed fault whose moment never came.
-    if scenario.nemesis.is_none() && faults.len() < scenario.faults.len() {
-        let aimed = scenario.faults.iter().filter(|fault| fault.when.is_some());
-        let never = |fault: &&Fault| !faults.iter().any(|begun| begun.kind.name() == fault.kind.name());
-        untried.extend(
-            aimed.filter(never).map(|fault| Ineffective {
-                why: format!("never happened: {fault}"),
-                kind: fault.kind.name().to_owned(),
-            }),
-        );
+    let reason = |fault: &Fault, why| Reason { what: ReasonKind::Trial, why, kind: Some(fault.kind.name().to_owned()) };
+    let (mut reasons, mut drawn) = (Vec::new(), Vec::new());
+    for (at, fault) in faults.iter().enumerate() {
+        let why = not_fired.get(&at).map(|why| format!("{why}: {fault}")).or_else(|| trial.why_not_exercised(fault));
+        let list = if scenario.faults.contains(fault) { &mut reasons } else { &mut drawn };
+        list.extend(why.map(|why| reason(fault, why)));
     }
-    untried
-}
-
-/// Whether this is a run in which a check failed, to be run again.
-pub fn is_recorded_violation(scenario: &Scenario) -> bool {
-    scenario.explicit.as_ref().is_some_and(|explicit| explicit.verdict.verdict == "violation")
+    if reasons.len() + drawn.len() == faults.len() {
+        reasons.extend(drawn.into_iter().next());
+    }
+    // Without a nemesis, a missing fault is a triggered one whose event never occurred.
+    if scenario.nemesis.is_none() && faults.len() < scenario.faults.len() {
+        let has_begun = |fault: &Fault| faults.iter().any(|begun| begun.kind.name() == fault.kind.name());
+        let missing = scenario.faults.iter().filter(|fault| fault.when.is_some() && !has_begun(fault));
+        reasons.extend(missing.map(|fault| reason(fault, format!("never happened: {fault}"))));
+    }
+    reasons
 }
 
 impl Trial<'_> {
     /// Why nothing was tried under a fault, if so.
-    fn kinds(&self, fault: &Fault) -> Option<String> {
+    fn why_not_exercised(&self, fault: &Fault) -> Option<String> {
         let Timing { heartbeat_ms, election_min_ms, election_max_ms, .. } = self.timing;
         let (at_ms, ends_ms) = (fault.at_ms, fault.ends_ms().unwrap_or(u64::MAX).min(self.timing.duration_ms));
-        let is_felt = is_felt_at_once(&fault.kind);
+        // Partitioned nodes contradict each other; what one node forgets or delays shows in any operation.
+        let parts = fault.kind.description().family.affects_links();
+        // Whether the fault has an effect however short it is.
+        let is_felt = !parts && !matches!(fault.kind, FaultKind::Pause(_) | FaultKind::SlowDisk(_));
         // What comes and goes lasts no longer than it is there, unless it is back before anybody is heard.
         let flaps = fault.kind.flaps().filter(|flaps| flaps.up_ms >= *heartbeat_ms);
         let lasts_ms = flaps.map_or(u64::MAX, |flaps| flaps.down_ms).min(ends_ms - at_ms);
@@ -111,8 +102,6 @@ impl Trial<'_> {
         // What dies may be back soon, and missed until then.
         let until_ms = if is_felt { ends_ms + election_max_ms } else { ends_ms };
         let (from_ns, until_ns) = (at_ms * 1_000_000, until_ms * 1_000_000);
-        // Nodes that are parted contradict each other; what one node forgets or delays shows in whatever is asked.
-        let parts = matches!(fault.kind.description().family, Family::Cut | Family::Delay | Family::Messages);
         let mut keys: BTreeMap<Key, Asked> = BTreeMap::new();
         let (mut count, mut is_read) = (0, !self.is_store);
         let is_tried = self.history.operations.iter().filter(|operation| operation.end_ns > from_ns).any(|operation| {
@@ -157,17 +146,6 @@ impl Trial<'_> {
     fn may_contradict(&self, asked: &Asked) -> bool {
         let is_asked = if self.is_store { asked.is_change_read } else { asked.count > 1 };
         is_asked && (asked.clients.len() > 1 || !self.are_several)
-    }
-}
-
-/// Whether a fault has an effect however short it is.
-fn is_felt_at_once(kind: &FaultKind) -> bool {
-    match kind.description().family {
-        Family::Cut | Family::Delay | Family::Messages => false,
-        Family::Process | Family::Disk => {
-            !matches!(kind, FaultKind::Pause(Pause { .. }) | FaultKind::SlowDisk(SlowDisk { .. }))
-        }
-        Family::Clock | Family::Members => true,
     }
 }
 

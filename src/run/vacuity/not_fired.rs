@@ -10,7 +10,7 @@ use crate::trace::{HostId, MessageKind, What};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The faults of a world that began and never struck, by their places in its schedule, with a few words each.
-pub fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'static str> {
+pub(super) fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'static str> {
     let mut begun: BTreeMap<usize, (u64, Option<HostId>)> = BTreeMap::new();
     let mut ended: BTreeMap<usize, u64> = BTreeMap::new();
     let mut powered_off: Vec<(u64, HostId)> = Vec::new();
@@ -46,7 +46,8 @@ pub fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'static str>
             _ => true,
         }
     };
-    let unstruck = begun.iter().filter(|begun| !has_struck(*begun)).map(|(fault, _)| (*fault, "never struck anything"));
+    let not_fired =
+        begun.iter().filter(|begun| !has_struck(*begun)).map(|(fault, _)| (*fault, "never struck anything"));
     let needless = needless(world, &begun);
     let has_role = |fault: usize| {
         let kind = &world.schedule.faults[fault].kind;
@@ -56,7 +57,7 @@ pub fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'static str>
         true => (fault, "changed nothing, as no node had the role"),
         false => (fault, "changed nothing"),
     };
-    let mut found: BTreeMap<usize, &str> = unstruck.chain(needless.iter().map(|fault| why(*fault))).collect();
+    let mut found: BTreeMap<usize, &str> = not_fired.chain(needless.iter().map(|fault| why(*fault))).collect();
     // Who has a role in that moment is luck, and no reason to doubt the run if other faults struck.
     if found.len() < begun.len() {
         found.retain(|fault, _| !(needless.contains(fault) && has_role(*fault)));
@@ -126,7 +127,7 @@ mod tests {
     }
 
     /// Whether the run says that this fault struck nothing.
-    fn is_unstruck(fault: &str) -> bool {
+    fn did_not_fire(fault: &str) -> bool {
         let outcome = outcome(&format!("{{ at_ms = 3000, for_ms = 3000, {fault} }}"));
         outcome.inconclusive.iter().any(|why| why.starts_with("never struck anything"))
     }
@@ -145,11 +146,11 @@ mod tests {
             (r#"fault = "disk_errors", target = "n1", at_operation"#, 100_000, 2),
             (r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm"#, 1, 500_000),
         ] {
-            assert!(is_unstruck(&format!("{fault} = {seldom}")), "{fault} = {seldom}");
-            assert!(!is_unstruck(&format!("{fault} = {often}")), "{fault} = {often}");
+            assert!(did_not_fire(&format!("{fault} = {seldom}")), "{fault} = {seldom}");
+            assert!(!did_not_fire(&format!("{fault} = {often}")), "{fault} = {often}");
         }
-        assert!(!is_unstruck(r#"fault = "disk_errors", target = "n1""#));
-        assert!(!is_unstruck(r#"fault = "messages", jitter_ms = 3"#));
+        assert!(!did_not_fire(r#"fault = "disk_errors", target = "n1""#));
+        assert!(!did_not_fire(r#"fault = "messages", jitter_ms = 3"#));
     }
 
     #[test]

@@ -5,15 +5,37 @@
 //! test as a whole. Everything else that a run may lack (an answer of the checker, acknowledgements, a fault that had an
 //! effect) counts against its seed, and the author of the test decides how many such seeds it tolerates.
 
-use super::failure::Failure;
-use super::runner::Ran;
-use super::settings::Inconclusive;
-use crate::run::ReasonKind;
+use super::reason::{Reason, ReasonKind};
 use std::collections::BTreeMap;
+
+/// The policy of a test for seeds that prove nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+#[non_exhaustive]
+pub enum Inconclusive {
+    /// It fails.
+    #[default]
+    Fail,
+    /// It passes, whatever the runs lacked, and says so on standard error.
+    Allow,
+    /// It passes if they are no more than this share of all seeds, from 0 to 1.
+    UpTo(f64),
+}
+
+/// Inconclusive seeds that fail a test.
+pub(crate) struct Shortfall {
+    /// The first of them, and its reason.
+    pub seed: u64,
+    pub why: String,
+    /// How many they are, and how many seeds the test ran.
+    pub count: u64,
+    pub seeds: u64,
+    /// How many the policy tolerates; `None` if one seed had to meet a requirement and none did.
+    pub tolerated: Option<u64>,
+}
 
 /// What the seeds of a test lacked.
 #[derive(Default)]
-pub(super) struct Tally {
+pub(crate) struct Tally {
     seeds: u64,
     /// Seeds that lack something that every seed needs, and why.
     own: Vec<(u64, String)>,
@@ -23,34 +45,30 @@ pub(super) struct Tally {
 
 impl Tally {
     /// Adds a seed without failures.
-    pub fn add(&mut self, seed: u64, ran: &Ran) {
+    pub fn add(&mut self, seed: u64, reasons: &[Reason]) {
         self.seeds += 1;
-        let is_luck =
-            |what: ReasonKind| matches!(what, ReasonKind::SecondLeader | ReasonKind::Situation(_) | ReasonKind::Trial);
-        for reason in ran.reasons.iter().filter(|reason| is_luck(reason.what)) {
+        for reason in reasons.iter().filter(|reason| reason.what.depends_on_seed()) {
             self.luck.entry(reason.what).or_insert_with(|| (0, seed, reason.why.clone())).0 += 1;
         }
-        let own = ran.reasons.iter().find(|reason| !is_luck(reason.what));
+        let own = reasons.iter().find(|reason| !reason.what.depends_on_seed());
         self.own.extend(own.map(|reason| (seed, reason.why.clone())));
     }
 
-    /// Why the test fails because of what its seeds lacked, if it does. `is_whole` says whether these are all seeds of
-    /// the test: a few of them need not have everything.
-    pub fn verdict(&self, policy: Inconclusive, is_whole: bool) -> Result<(), Failure> {
-        let most = match policy {
+    /// Returns the seeds that fail the test under `policy`, if any. `is_whole` says whether all seeds of the test were run: a
+    /// subset need not meet every requirement.
+    pub fn shortfall(&self, policy: Inconclusive, is_whole: bool) -> Option<Shortfall> {
+        let (count, seeds) = (self.own.len() as u64, self.seeds);
+        let tolerated = match policy {
             Inconclusive::Fail => 0,
-            Inconclusive::UpTo(share) => (share * self.seeds as f64) as u64,
-            Inconclusive::Allow => return Ok(()),
+            Inconclusive::UpTo(share) => (share * seeds as f64) as u64,
+            Inconclusive::Allow => return None,
         };
-        if let Some((seed, why)) = self.own.first().filter(|_| self.own.len() as u64 > most) {
-            let (seed, why, count) = (*seed, why.clone(), self.own.len() as u64);
-            return Err(Failure::Inconclusive { seed, why, count, seeds: self.seeds, most });
+        if count > tolerated {
+            let (seed, why) = self.own[0].clone();
+            return Some(Shortfall { seed, why, count, seeds, tolerated: Some(tolerated) });
         }
-        let never = self.luck.values().find(|(count, ..)| is_whole && *count == self.seeds);
-        match never {
-            Some((_, seed, why)) => Err(Failure::Never { seed: *seed, why: why.clone(), seeds: self.seeds }),
-            None => Ok(()),
-        }
+        let (count, seed, why) = self.luck.values().find(|(count, ..)| is_whole && *count == seeds)?.clone();
+        Some(Shortfall { seed, why, count, seeds, tolerated: None })
     }
 
     /// The remark about a test that passes although some seeds prove nothing.
@@ -63,22 +81,14 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::Reason;
-
-    fn ran(kinds: &[ReasonKind]) -> Ran {
-        let reasons = kinds.iter().map(|what| Reason::new(*what, format!("{what:?}"))).collect();
-        Ran { reasons, ..Ran::default() }
-    }
 
     fn verdict(seeds: &[&[ReasonKind]], policy: Inconclusive, is_whole: bool) -> Option<String> {
         let mut tally = Tally::default();
-        seeds.iter().zip(10..).for_each(|(kinds, seed)| tally.add(seed, &ran(kinds)));
-        match tally.verdict(policy, is_whole) {
-            Ok(()) => None,
-            Err(Failure::Inconclusive { seed, count, most, .. }) => Some(format!("{count} > {most}, first {seed}")),
-            Err(Failure::Never { why, .. }) => Some(why),
-            Err(_) => unreachable!("no other failure comes from here"),
+        for (kinds, seed) in seeds.iter().zip(10..) {
+            tally.add(seed, &Vec::from_iter(kinds.iter().map(|what| Reason::new(*what, format!("{what:?}")))));
         }
+        let Shortfall { seed, why, count, tolerated, .. } = tally.shortfall(policy, is_whole)?;
+        Some(tolerated.map_or(why, |most| format!("{count} > {most}, first {seed}")))
     }
 
     #[test]
