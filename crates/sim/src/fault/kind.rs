@@ -18,11 +18,14 @@ pub trait Kind: Sized + fmt::Display + 'static {
     /// The faults that the playground offers for a click on a link or a node.
     const CLICKS: &'static [Click<Self>] = &[];
 
-    /// Checks its fields against the topology.
+    /// Checks its fields against the topology. By default, checks that the single target is a node or a role; a kind without
+    /// one must override this.
     ///
     /// # Errors
     /// The first field that makes no sense.
-    fn check(&self, check: &Check) -> Result<(), Wrong>;
+    fn check(&self, check: &Check) -> Result<(), Wrong> {
+        check.node_or_role(self.target().expect("a kind without a single target implements `check`"))
+    }
 
     /// Its effect on the hosts of a run.
     fn effect(&self, scene: &Scene) -> Effect;

@@ -1,15 +1,7 @@
 //! Two halves that are connected only through one node.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
 use crate::fault::words::all;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Two halves that cannot talk to each other, and one node that talks to both.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

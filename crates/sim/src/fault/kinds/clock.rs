@@ -1,16 +1,8 @@
 //! A clock is set wrong, or runs too fast or too slow.
 
-use crate::fault::check::{Check, Wrong, wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
+use super::prelude::*;
 use crate::fault::ranges::Ranges;
-use crate::fault::remaining::Remaining;
 use crate::fault::state::{ClockState, FASTEST_PPM, SLOWEST_PPM};
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// A node's clock is wrong, both in the time it reads and in how long its timers wait.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,13 +72,7 @@ impl Kind for Clock {
         Clock { target, offset_ms, drift_ppm }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Clock { target: remaining.target(&self.target)?, ..*self })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

@@ -1,15 +1,7 @@
 //! A disk returns corrupt reads.
 
-use crate::fault::check::{Check, Wrong, wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
+use super::prelude::*;
 use crate::fault::state::DiskState;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// A node's disk returns reads with a flipped bit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,13 +46,7 @@ impl Kind for CorruptReads {
         CorruptReads { target: draw.victim(), ppm: draw.between(1000, 100_000) as u32 }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(CorruptReads { target: remaining.target(&self.target)?, ..*self })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

@@ -1,15 +1,8 @@
 //! A disk fails, or one operation of it.
 
-use crate::fault::check::{Check, Wrong, operation};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
+use super::prelude::*;
+use crate::fault::check::operation;
 use crate::fault::state::DiskState;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Each operation of a node's disk fails with an I/O error and changes nothing; or a single one does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,13 +59,7 @@ impl Kind for DiskErrors {
         DiskErrors { target: draw.victim(), at_operation: None }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(DiskErrors { target: remaining.target(&self.target)?, ..*self })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

@@ -1,15 +1,9 @@
 //! A partition that comes and goes.
 
-use crate::fault::check::{Check, Wrong, positive};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Description, Drawn, Family, Flaps, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
+use crate::fault::check::positive;
+use crate::fault::kind::Flaps;
 use crate::fault::words::apart;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// A partition that comes and goes: cut for `down_ms`, then whole for `up_ms`, from its beginning to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,15 +1,7 @@
 //! A disk is full.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
+use super::prelude::*;
 use crate::fault::state::DiskState;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// A node's disk is full: writes that need more space fail, and what it holds can be read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,10 +31,6 @@ impl Kind for FullDisk {
 
     const CLICKS: &'static [Click<Self>] = &[Click::Node("fill its disk", |target| FullDisk { target })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.node_or_role(&self.target)
-    }
-
     fn effect(&self, scene: &Scene) -> Effect {
         Effect::Disk(scene.one(&self.target), DiskState { full: true, ..DiskState::default() })
     }
@@ -51,13 +39,7 @@ impl Kind for FullDisk {
         FullDisk { target: draw.victim() }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(FullDisk { target: remaining.target(&self.target)? })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

@@ -1,15 +1,7 @@
 //! Messages are held back, and all released at the end.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
 use crate::fault::words::all;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Messages between `a` and `b`, both ways, are held back and all released when the fault ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,15 +1,7 @@
 //! One host is cut off from all others.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
 use schism_trace::HostSet;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// One host, or the holder of a role, is cut off from every other node; with `from_clients`, from clients too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,13 +62,7 @@ impl Kind for Isolate {
         Isolate { target: draw.victim(), from_clients: draw.one_in(4) }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Isolate { target: remaining.target(&self.target)?, ..self.clone() })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

@@ -1,15 +1,7 @@
 //! The process dies and starts again.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
+use super::prelude::*;
 use crate::fault::state::ProcessState;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// The process is killed (its disk stays as written) and started again when the fault ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,10 +31,6 @@ impl Kind for Kill {
 
     const CLICKS: &'static [Click<Self>] = &[Click::Node("kill it", |target| Kill { target })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.node_or_role(&self.target)
-    }
-
     fn effect(&self, scene: &Scene) -> Effect {
         Effect::Process(scene.one(&self.target), ProcessState::Down)
     }
@@ -51,13 +39,7 @@ impl Kind for Kill {
         Kill { target: draw.victim() }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Kill { target: remaining.target(&self.target)? })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

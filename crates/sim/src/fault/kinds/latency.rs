@@ -1,15 +1,8 @@
 //! Messages take longer.
 
-use crate::fault::check::{Check, Wrong, positive};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
+use crate::fault::check::positive;
 use crate::fault::words::all;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Messages between `a` and `b`, both ways, take longer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,15 +1,7 @@
 //! A disk acknowledges syncs that it has not done.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
+use super::prelude::*;
 use crate::fault::state::DiskState;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// A node's disk reports syncs as done without doing them. What is written meanwhile survives a kill, but not a power
 /// loss.
@@ -38,10 +30,6 @@ impl Kind for LostSync {
         leaves: Leaves::Able,
     };
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.node_or_role(&self.target)
-    }
-
     fn effect(&self, scene: &Scene) -> Effect {
         Effect::Disk(scene.one(&self.target), DiskState { loses_syncs: true, ..DiskState::default() })
     }
@@ -50,13 +38,7 @@ impl Kind for LostSync {
         LostSync { target: draw.victim() }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(LostSync { target: remaining.target(&self.target)? })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

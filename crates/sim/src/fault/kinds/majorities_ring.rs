@@ -1,16 +1,8 @@
 //! Each node sees a majority, and no two nodes see the same one.
 
-use crate::fault::check::{Check, Wrong, wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
 use crate::fault::words::all;
 use schism_trace::HostSet;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// With fewer nodes there is no such ring.
 const LEAST_NODES: usize = 3;

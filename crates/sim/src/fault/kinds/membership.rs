@@ -1,15 +1,8 @@
 //! An administrator changes the members of the cluster.
 
-use crate::fault::check::{Check, Wrong, wrong};
-use crate::fault::draw::{Draw, sorted};
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
+use crate::fault::draw::sorted;
 use crate::fault::words::all;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// An administrator makes these nodes the voters, and all nodes again when the fault ends. The other nodes are removed,
 /// and come back as learners before they vote.

@@ -1,17 +1,10 @@
 //! Single messages are lost, late or duplicated.
 
+use super::prelude::*;
 use crate::fault::chaos::Chaos;
-use crate::fault::check::{Check, Wrong, message_chaos, wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use crate::fault::check::message_chaos;
 use crate::fault::words::{all, chances};
 use schism_trace::MessageKind;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Single messages from `from` to `to` are lost, delayed past later ones, or duplicated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

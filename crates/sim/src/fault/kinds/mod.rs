@@ -20,6 +20,7 @@ mod one_way;
 mod partition;
 mod pause;
 mod power_loss;
+mod prelude;
 mod slow_disk;
 
 use super::check::{Check, Wrong};

@@ -1,15 +1,8 @@
 //! No message passes in one direction.
 
-use crate::fault::check::{Check, Wrong, wrong};
-use crate::fault::draw::{Draw, sorted};
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
+use crate::fault::draw::sorted;
 use crate::fault::words::all;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// No message passes from `from` to `to`; the other direction is untouched.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

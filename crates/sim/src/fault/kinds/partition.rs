@@ -1,15 +1,7 @@
 //! No message passes between groups of hosts.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
+use super::prelude::*;
 use crate::fault::words::apart;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// No message passes between hosts of different groups. A host in no group talks to all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,16 +1,8 @@
 //! The process is paused.
 
-use crate::fault::check::{Check, Wrong};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
+use super::prelude::*;
 use crate::fault::ranges::Ranges;
-use crate::fault::remaining::Remaining;
 use crate::fault::state::ProcessState;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// The process stops running, as by SIGSTOP, and goes on when the fault ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,10 +32,6 @@ impl Kind for Pause {
 
     const CLICKS: &'static [Click<Self>] = &[Click::Node("pause it", |target| Pause { target })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.node_or_role(&self.target)
-    }
-
     fn effect(&self, scene: &Scene) -> Effect {
         Effect::Process(scene.one(&self.target), ProcessState::Paused)
     }
@@ -52,13 +40,7 @@ impl Kind for Pause {
         Pause { target: draw.victim() }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Pause { target: remaining.target(&self.target)? })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 
     fn lasts(ranges: &Ranges) -> Option<[u64; 2]> {
         ranges.pause_ms

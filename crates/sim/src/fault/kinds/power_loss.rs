@@ -1,14 +1,7 @@
 //! The power goes, and writes that were not synced are lost.
 
-use crate::fault::check::{Check, Wrong, operation};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::{Field, Holds};
-use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
+use super::prelude::*;
+use crate::fault::check::operation;
 
 /// So many operations from a seek on are drawn from: rows, a header, and the syncs of both.
 const NEAR: u64 = 4;
@@ -93,13 +86,7 @@ impl Kind for PowerLoss {
         PowerLoss { target, torn, at_operation: near_seek.or(at_operation), from_seek: near_seek.is_some() }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(PowerLoss { target: remaining.target(&self.target)?, ..*self })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]

@@ -1,15 +1,8 @@
 //! A disk takes longer.
 
-use crate::fault::check::{Check, Wrong, positive};
-use crate::fault::draw::Draw;
-use crate::fault::effect::{Effect, Scene};
-use crate::fault::field::Field;
-use crate::fault::kind::{Description, Drawn, Family, Kind, Leaves};
-use crate::fault::remaining::Remaining;
+use super::prelude::*;
+use crate::fault::check::positive;
 use crate::fault::state::DiskState;
-use crate::fault::topology::Target;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Each operation of a node's disk takes longer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,13 +48,7 @@ impl Kind for SlowDisk {
         SlowDisk { target: draw.victim(), extra_ms: draw.within(draw.ranges.slow_disk_ms) }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(SlowDisk { target: remaining.target(&self.target)?, ..*self })
-    }
-
-    fn target(&self) -> Option<&Target> {
-        Some(&self.target)
-    }
+    single_target!();
 }
 
 #[cfg(test)]
