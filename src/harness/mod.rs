@@ -22,8 +22,7 @@
 //! * `system`: a system by its name as what is tested.
 //! * `judge`: the verdict on objects that are not the key-value store.
 //! * `cluster`: the service as the simulator sees it.
-//! * `settings`: what the test says of itself.
-//! * `variables`: what the environment says.
+//! * `settings`: the arguments of the attribute, and environment variables.
 //! * `failure`: why a test fails.
 //! * `story`: what a failing test prints.
 //! * `progress`: how far a test is, for somebody who waits.
@@ -51,7 +50,6 @@ mod stage;
 mod story;
 mod system;
 mod test;
-mod variables;
 mod worth;
 
 pub use crate::run::vacuity::tally::Inconclusive;

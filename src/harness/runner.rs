@@ -8,12 +8,10 @@
 use super::attempts::{self, Attempts};
 use super::cluster::Fresh;
 use super::progress::Progress;
-use super::settings::{Isolation, Settings};
-use super::variables::{HTML, REPLAY};
+use super::settings::{HTML, Isolation, REPLAY, Settings};
 use super::{prints, story};
 use crate::host::namespaces::{may_mount, mounting};
-use crate::host::panics::describe;
-use crate::host::{echo, folder, lock, machine};
+use crate::host::{echo, folder, lock, machine, panics};
 use crate::report::page::page;
 use crate::report::recording;
 use crate::rng::seeds::SEED;
@@ -21,34 +19,22 @@ use crate::run::{Options, Reason, Run, RunError, Verdict, run_subject};
 use crate::scenario::{Scenario, Situation};
 use crate::shrink::{Failed, Oracle, PANIC, Trial, names};
 use crate::sim::{Pulse, SimulationError};
-use crate::trace::Trace;
+use crate::sweep::worker::Worker;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::io::Read;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Set in a child process: the file to which it writes what it found.
+/// Set in a child process: the file that holds its [`Request`]. Requests and replies are files because the standard streams
+/// belong to libtest and to the service.
 const CHILD: &str = "SCHISM_CHILD";
-/// Set in a child process that runs a scenario file instead of a seed.
-const CHILD_FILE: &str = "SCHISM_CHILD_FILE";
-/// Set in a child process that runs a seed of the test's scenario.
-const CHILD_SEED: &str = "SCHISM_CHILD_SEED";
-/// Set in a child process whose events are wanted: the file for them.
-const CHILD_TRACE: &str = "SCHISM_CHILD_TRACE";
-/// Set in a child process that may mount: where its nodes have their folders.
-const CHILD_FOLDERS: &str = "SCHISM_CHILD_FOLDERS";
-/// Set in a child process that marks what it prints.
-const CHILD_ECHO: &str = "SCHISM_CHILD_ECHO";
-/// The name of the threads on which runs are made.
-const THREAD: &str = "schism run";
+/// The extension that turns the path of a request into that of its reply.
+const REPLY: &str = "reply";
 /// A run is looked at this often.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Its nodes hang if they are at the same step of the simulator each time. A step takes them less than a millisecond.
@@ -71,9 +57,8 @@ pub(super) struct Ran {
     pub table: Vec<String>,
     /// The attempts of those that took several, a line for each operation.
     pub attempts: Vec<String>,
-    /// The events, if they were asked for.
-    #[serde(skip)]
-    pub trace: Option<Trace>,
+    /// The contents of its trace file, if requested.
+    pub trace: Option<Vec<u8>>,
     /// How much time was simulated, in milliseconds.
     pub simulated_ms: u64,
     /// The run's digest; none if it did not end.
@@ -97,7 +82,7 @@ impl Ran {
         let until_ns = shown.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
         let table = attempts::table(&run.history, attempts, named, until_ns);
         let attempts = attempts::lines(&run.history, attempts, named);
-        let trace = wish.trace.then(|| run.trace.clone());
+        let trace = wish.trace.then(|| recording::encode(&run.trace, ""));
         let situations = run.outcome.situations.clone();
         let Trial { failed, at_ns, simulated_ms, explicit, .. } = Trial::of(run);
         let (digest, explicit) = (Some(digest), explicit.map(|explicit| explicit.to_toml()));
@@ -126,7 +111,7 @@ impl Ran {
 }
 
 /// What a run should yield besides its result.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Wish {
     /// Its events.
     pub trace: bool,
@@ -139,6 +124,17 @@ pub(super) struct Wish {
 pub(super) enum Case<'a> {
     Seed(u64),
     Explicit(&'a Scenario),
+}
+
+/// A run that a child process is to make.
+#[derive(Serialize, Deserialize)]
+struct Request {
+    seed: u64,
+    /// A scenario in explicit form to run instead of the test's, as TOML.
+    explicit: Option<String>,
+    wish: Wish,
+    /// Where nodes have their folders, if the process may mount file systems.
+    folders: Option<PathBuf>,
 }
 
 /// Makes what is run, for a scenario and a seed.
@@ -161,71 +157,74 @@ impl Runner {
     ///
     /// # Errors
     /// When it could not be carried out: an error of the test, not of the service.
-    pub fn run(self: &Arc<Self>, case: Case<'_>, wish: Wish) -> Result<Ran, String> {
-        match self.settings.isolation {
-            Isolation::Thread => self.on_thread(case, wish),
-            Isolation::Process => self.in_process_of_its_own(case, wish),
+    pub(super) fn run(self: &Arc<Self>, case: Case<'_>, wish: Wish) -> Result<Ran, String> {
+        let (seed, explicit) = match case {
+            Case::Seed(seed) => (seed, None),
+            Case::Explicit(scenario) => {
+                (scenario.explicit.as_ref().ok_or("the file carries no recorded run")?.seed, Some(scenario))
+            }
+        };
+        if self.settings.isolation == Isolation::Thread {
+            return self.on_thread(seed, explicit.cloned(), wish, None);
+        }
+        let folders = self.mounts.load(Ordering::Relaxed).then(|| self.folder.join("folders"));
+        let request = Request { seed, explicit: explicit.map(Scenario::to_toml), wish, folders };
+        match self.in_child(&request) {
+            Err(why) if why == folder::ASIDE && request.folders.is_none() => {
+                may_mount().map_err(|why| format!("host.folder() mounts a file system, but {why}"))?;
+                self.mounts.store(true, Ordering::Relaxed);
+                self.run(case, wish)
+            }
+            ran => ran,
         }
     }
 
     /// If this process is a child, makes the run it was started for.
     pub fn run_as_child(self: &Arc<Self>) -> bool {
-        let Some(answer) = std::env::var_os(CHILD) else { return false };
-        let seed = std::env::var(CHILD_SEED).ok().and_then(|seed| seed.parse().ok());
-        let file = std::env::var(CHILD_FILE).ok();
-        let scenario = file.map(|file| crate::scenario::load(&file).map_err(|error| error.plain()));
-        let trace = std::env::var_os(CHILD_TRACE);
-        let wish = Wish { trace: trace.is_some(), echo: std::env::var_os(CHILD_ECHO).is_some() };
+        let Some(path) = std::env::var_os(CHILD).map(PathBuf::from) else { return false };
+        let request = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        let Request { seed, explicit, wish, folders } = request.expect("the parent wrote a request");
         if wish.echo {
             echo::turn_on();
         }
-        let ran = match (seed, scenario) {
-            (Some(seed), _) => self.on_thread(Case::Seed(seed), wish),
-            (None, Some(Ok(scenario))) => self.on_thread(Case::Explicit(&scenario), wish),
-            (None, Some(Err(error))) => Err(error),
-            (None, None) => Err(format!("{CHILD} is set, but neither {CHILD_SEED} nor {CHILD_FILE}")),
-        };
+        let explicit = explicit.map(|text| Scenario::parse("the recorded run", &text).map_err(|error| error.plain()));
+        let ran = explicit.transpose().and_then(|explicit| self.on_thread(seed, explicit, wish, folders));
         echo::turn_off();
-        if let (Some(path), Ok(Ran { trace: Some(events), .. })) = (trace, &ran) {
-            recording::save_trace(events, "", Path::new(&path)).expect("the parent made a folder for the events");
-        }
-        let json = serde_json::to_vec(&ran).expect("what was found is plain data");
-        std::fs::write(answer, json).expect("the parent made a folder for the answer");
+        let json = serde_json::to_vec(&ran).expect("a result is plain data");
+        std::fs::write(path.with_extension(REPLY), json).expect("the directory of the request is writable");
         true
     }
 
-    fn on_thread(self: &Arc<Self>, case: Case<'_>, wish: Wish) -> Result<Ran, String> {
-        quiet_panics();
-        let scenario = match case {
-            Case::Seed(_) => self.scenario.clone(),
-            Case::Explicit(scenario) => scenario.clone(),
-        };
-        let seed = match (case, &scenario.explicit) {
-            (Case::Seed(seed), _) => seed,
-            (Case::Explicit(_), Some(explicit)) => explicit.seed,
-            (Case::Explicit(_), None) => return Err("the file carries no recorded run".into()),
-        };
+    fn on_thread(
+        self: &Arc<Self>,
+        seed: u64,
+        explicit: Option<Scenario>,
+        wish: Wish,
+        folders: Option<PathBuf>,
+    ) -> Result<Ran, String> {
         // The hundreds of runs during shrinking need no page; a file that the user named is not shrunk.
         let is_shown = std::env::var(HTML).is_ok_and(|wish| wish != "0")
-            && (matches!(case, Case::Seed(_)) || std::env::var_os(REPLAY).is_some());
+            && (explicit.is_none() || std::env::var_os(REPLAY).is_some());
         let (runner, (done, result)) = (Arc::clone(self), std::sync::mpsc::channel());
         let watched = Arc::<Pulse>::default();
         let pulse = watched.clone();
         let job = move || {
             let _logs = wish.echo.then(prints::log);
             let _machine = machine::simulate(seed);
-            folder::begin(std::env::var_os(CHILD_FOLDERS).map(PathBuf::from));
+            folder::begin(folders);
             pulse.watch();
             let run = || {
-                let Fresh { subject, attempts, play } = (runner.make)(&scenario, seed)?;
+                let scenario = explicit.as_ref().unwrap_or(&runner.scenario);
+                let Fresh { subject, attempts, play } = (runner.make)(scenario, seed)?;
                 let options = Options { budget: runner.settings.budget };
                 let run = match play {
-                    Some(play) => play(&scenario, &subject, seed, &options),
-                    None => run_subject(&scenario, &subject, seed, &options),
+                    Some(play) => play(scenario, &subject, seed, &options),
+                    None => run_subject(scenario, &subject, seed, &options),
                 };
                 run.map(|run| (run, attempts))
             };
-            let ran = match catch_unwind(AssertUnwindSafe(run)) {
+            // Panics are a result, and there are hundreds while one is shrunk: they are kept off the screen.
+            let ran = match panics::catch(run) {
                 Ok(Ok((run, attempts))) => {
                     let page = (is_shown && run.outcome.verdict == Verdict::Violation).then(|| runner.show(&run));
                     Ok(Ran { page: page.flatten(), ..Ran::of(run, &attempts, wish) })
@@ -235,20 +234,20 @@ impl Runner {
                     Ok(Ran::broken(PANIC, error.to_string()))
                 }
                 Ok(Err(error)) => Err(error.to_string()),
-                Err(_) => Ok(Ran::broken(PANIC, PANICKED.take().unwrap_or_else(|| "a node panicked".into()))),
+                Err(panic) => Ok(Ran::broken(PANIC, format!("a node panicked at {panic}"))),
             };
             // The receiver is gone if the run was given up.
             let _ = done.send(folder::found().missing.map_or(ran, Err));
         };
-        std::thread::Builder::new().name(THREAD.into()).spawn(job).map_err(|error| error.to_string())?;
-        let hung = || {
-            let limit_s = (PAUSE * LOOKS).as_secs();
-            let what = format!(
-                "a node, or code of the test, did not return from one step of the simulation within {limit_s} s"
+        std::thread::Builder::new().name("schism run".into()).spawn(job).map_err(|error| error.to_string())?;
+        awaited(&result, &watched, PAUSE).unwrap_or_else(|| {
+            let why = format!(
+                "a node, or code of the test, did not return from one step of the simulation within {} s: a loop without an \
+                 await, or a lock that nobody lets go",
+                (PAUSE * LOOKS).as_secs()
             );
-            Ran::broken(HANG, format!("{what}: a loop without an await, or a lock that nobody lets go"))
-        };
-        awaited(&result, &watched, PAUSE).unwrap_or_else(|| Ok(hung()))
+            Ok(Ran::broken(HANG, why))
+        })
     }
 
     /// Writes the page of a run; none if it cannot be written.
@@ -259,65 +258,43 @@ impl Runner {
         recording::save_page(&page, &path).is_ok().then_some(path)
     }
 
-    /// A run in a process of its own, made again where it may mount if that turns out to be needed.
-    fn in_process_of_its_own(&self, case: Case<'_>, wish: Wish) -> Result<Ran, String> {
-        let ran = self.in_process(case, wish);
-        match &ran {
-            Err(why) if why == folder::ASIDE && !self.mounts.load(Ordering::Relaxed) => {
-                may_mount().map_err(|why| format!("host.folder() mounts a file system, but {why}"))?;
-                self.mounts.store(true, Ordering::Relaxed);
-                self.in_process(case, wish)
-            }
-            _ => ran,
-        }
-    }
-
-    /// The command that starts this program again, and where its nodes have their folders if it may mount some.
-    fn program(&self) -> Result<Command, String> {
-        let program = std::env::current_exe().map_err(|error| error.to_string())?;
-        if self.mounts.load(Ordering::Relaxed) {
-            let mut command = mounting(&program);
-            command.env(CHILD_FOLDERS, self.folder.join("folders"));
-            return Ok(command);
-        }
-        Ok(Command::new(program))
-    }
-
-    fn in_process(&self, case: Case<'_>, wish: Wish) -> Result<Ran, String> {
+    /// Makes a run in a fresh process, which finds out by itself whether its nodes hang.
+    fn in_child(&self, request: &Request) -> Result<Ran, String> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let folder = self.folder.join("children");
-        std::fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        // Of one length, since a program's first addresses depend on that of its environment.
-        let stem = format!("{:010}-{number:010}", std::process::id());
-        machine::fix_addresses();
-        let [answer, file, trace] = ["json", "toml", "trace"].map(|kind| folder.join(format!("{stem}.{kind}")));
-        let mut command = self.program()?;
-        command.arg(self.settings.name_in_binary()).args(["--exact", "--nocapture", "--include-ignored"]);
-        command.env(CHILD, &answer).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        if wish.echo {
-            command.env(CHILD_ECHO, "1").stdout(Stdio::piped());
-        }
-        if wish.trace {
-            command.env(CHILD_TRACE, &trace);
-        }
-        match case {
-            Case::Seed(seed) => command.env(CHILD_SEED, seed.to_string()),
-            Case::Explicit(scenario) => {
-                std::fs::write(&file, scenario.to_toml()).map_err(|error| format!("{}: {error}", file.display()))?;
-                command.env(CHILD_FILE, &file)
-            }
-        };
-        let mut ran = finish(command, &answer, wish.echo);
-        if let (true, Ok(ran)) = (wish.trace, &mut ran) {
-            // A run that did not end has none.
-            ran.trace = recording::load_trace(&trace).ok().map(|recorded| recorded.trace);
-        }
-        for path in [answer, file, trace] {
-            // One of them may never have been written.
+        // The name has a constant length, because a program's first addresses depend on the length of its environment.
+        let name = format!("{:010}-{:010}.json", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+        let path = self.folder.join("children").join(name);
+        let json = serde_json::to_vec(request).map_err(|error| error.to_string())?;
+        let written = std::fs::create_dir_all(self.folder.join("children")).and_then(|()| std::fs::write(&path, json));
+        written.map_err(|error| format!("{}: {error}", path.display()))?;
+        let ran = self.run_child(request, &path);
+        for path in [path.with_extension(REPLY), path] {
+            // A child that died wrote no reply.
             let _ = std::fs::remove_file(path);
         }
         ran
+    }
+
+    fn run_child(&self, request: &Request, path: &Path) -> Result<Ran, String> {
+        let program = std::env::current_exe().map_err(|error| error.to_string())?;
+        let mut command = if request.folders.is_some() { mounting(&program) } else { Command::new(program) };
+        command.arg(self.settings.name_in_binary()).args(["--exact", "--nocapture", "--include-ignored"]);
+        let (is_shown, stderr) = (request.wish.echo, Arc::new(Mutex::new(String::new())));
+        command.env(CHILD, path).stdin(Stdio::null()).stdout(if is_shown { Stdio::piped() } else { Stdio::null() });
+        machine::fix_addresses();
+        let shown = is_shown.then(|| stderr.clone());
+        let on_stderr = move |line: &str| shown.iter().for_each(|text| lock(text).push_str(line));
+        let mut worker = Worker::spawn_with_streams(&mut command, on_stderr).map_err(|error| error.to_string())?;
+        let reply = path.with_extension(REPLY);
+        let stdout = worker.wait(|| reply.exists());
+        let (status, tail) = worker.kill();
+        story::printed(&prints::lines(&stdout, &lock(&stderr)));
+        match std::fs::read(reply) {
+            Ok(json) => {
+                serde_json::from_slice(&json).map_err(|error| format!("a child's answer is broken: {error}"))?
+            }
+            Err(_) => Ok(Ran::broken(PANIC, format!("the process of the run died ({status}): {tail}"))),
+        }
     }
 }
 
@@ -336,88 +313,6 @@ fn awaited<T>(result: &Receiver<T>, pulse: &Pulse, pause: Duration) -> Option<T>
         last = step;
     }
     None
-}
-
-/// Runs a child to its end and reads its answer; what it prints is shown if that is asked for.
-fn finish(mut command: Command, answer: &Path, is_shown: bool) -> Result<Ran, String> {
-    let mut child = command.spawn().map_err(|error| format!("the test could not start itself: {error}"))?;
-    let (stdout, stderr) = (child.stdout.take().map(Reading::of), child.stderr.take().map(Reading::of));
-    wait(&mut child, answer)?;
-    let text = |reading: Option<Reading>| reading.map_or(String::new(), Reading::text);
-    let (stdout, stderr) = (text(stdout), text(stderr));
-    if is_shown {
-        story::printed(&prints::lines(&stdout, &stderr));
-    }
-    match std::fs::read(answer) {
-        Ok(json) => serde_json::from_slice(&json).map_err(|error| format!("a child's answer is broken: {error}"))?,
-        Err(_) => {
-            let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it said nothing");
-            Ok(Ran::broken(PANIC, format!("the process of the run died: {last}")))
-        }
-    }
-}
-
-/// A stream that a thread of its own reads.
-struct Reading {
-    bytes: Arc<Mutex<Vec<u8>>>,
-    ended: Receiver<()>,
-}
-
-impl Reading {
-    fn of(mut stream: impl Read + Send + 'static) -> Reading {
-        let (bytes, (end, ended)) = (Arc::<Mutex<Vec<u8>>>::default(), std::sync::mpsc::channel());
-        let reading = Reading { bytes: bytes.clone(), ended };
-        std::thread::spawn(move || {
-            let mut chunk = [0; 1 << 16];
-            // What was read before an error is all there is, and the receiver may be gone.
-            while let Ok(count @ 1..) = stream.read(&mut chunk) {
-                lock(&bytes).extend_from_slice(&chunk[..count]);
-            }
-            let _ = end.send(());
-        });
-        reading
-    }
-
-    /// What was read by the end. Processes that the child started may hold the stream open: they are not waited for.
-    fn text(self) -> String {
-        let _ = self.ended.recv_timeout(Duration::from_secs(1));
-        String::from_utf8_lossy(&lock(&self.bytes)).into_owned()
-    }
-}
-
-/// Waits for a child, which finds out by itself whether its nodes hang. One that has answered and does not end is killed.
-fn wait(child: &mut Child, answer: &Path) -> Result<(), String> {
-    let mut looks = 0;
-    while child.try_wait().map_err(|error| error.to_string())?.is_none() {
-        std::thread::sleep(Duration::from_millis(1));
-        looks += u32::from(answer.exists());
-        if looks > 10 * LOOKS {
-            return child.kill().and_then(|()| child.wait()).map(drop).map_err(|error| error.to_string());
-        }
-    }
-    Ok(())
-}
-
-thread_local! {
-    /// The message of the panic that ended this thread's run.
-    static PANICKED: RefCell<Option<String>> = const { RefCell::new(None) };
-}
-
-/// Keeps the panics of runs off the screen: they are a result, and there are hundreds while one is shrunk.
-fn quiet_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let before = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| {
-            if std::thread::current().name() != Some(THREAD) {
-                return before(info);
-            }
-            // The first panic is the cause; unwinding may cause more.
-            PANICKED.with_borrow_mut(|message| {
-                message.get_or_insert_with(|| format!("a node panicked at {}", describe(info)));
-            });
-        }));
-    });
 }
 
 /// The oracle that the shrinker calls.

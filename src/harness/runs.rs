@@ -3,12 +3,11 @@
 use super::failure::{Broken, Failure, Origin, Smaller};
 use super::progress::Progress;
 use super::runner::{Candidates, Case, HANG, Ran, Runner, Wish};
-use super::settings::{Isolation, Settings};
+use super::settings::{Isolation, JOBS, REPLAY, SAVE, SHRINK, Settings};
 use super::story;
-use super::variables::{JOBS, REPLAY, SAVE, SHRINK};
 use super::worth::Worth;
 use crate::report::file::write_whole;
-use crate::report::recording::with_digest;
+use crate::report::recording::{self, with_digest};
 use crate::rng::seeds::{SEED, Seeds};
 use crate::run::vacuity::tally::Tally;
 use crate::scenario::{self, Scenario};
@@ -124,8 +123,8 @@ impl Runs {
                  `interpose` has all but threads go by the seed"
             }
         };
-        let parts = match (&first.trace, &again.trace) {
-            (Some(first), Some(again)) => what_differs(first, again),
+        let parts = match [first, again].map(|ran| recording::decode(&ran.trace?[..])) {
+            [Some(first), Some(again)] => what_differs(&first.trace, &again.trace),
             _ => "one of them did not end".into(),
         };
         Err(Failure::Harness(format!("seed {seed} gave two different runs, so nothing would replay: {parts}; {cure}")))

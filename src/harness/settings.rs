@@ -1,7 +1,18 @@
-//! What a test says of itself, as plain data: where it stands, which scenario it runs, and how.
+//! The settings of a test: its location, the arguments of its attribute, and the environment variables that it reads.
 
 use crate::check::linearizability::Budget;
 use crate::run::vacuity::tally::Inconclusive;
+
+/// Names a file to run instead of seeds.
+pub(super) const REPLAY: &str = "SCHISM_REPLAY";
+/// Whether a failing run is shown as a page.
+pub(super) const HTML: &str = "SCHISM_HTML";
+/// Whether a failing run is kept among the regressions.
+pub(super) const SAVE: &str = "SCHISM_SAVE";
+/// How many runs are made at once.
+pub(super) const JOBS: &str = "SCHISM_JOBS";
+/// What shrinking may spend, in simulated seconds; 0 turns it off.
+pub(super) const SHRINK: &str = "SCHISM_SHRINK";
 
 /// Where a test stands: what `#[schism::test]` knows about the function.
 #[derive(Debug, Clone)]

@@ -3,8 +3,7 @@
 //! At most [`LINES`] lines, the commands last: people read a failing test in a log, in a hurry.
 
 use super::failure::{Broken, Failure, Origin, Smaller};
-use super::settings::Settings;
-use super::variables::{REPLAY, SAVE, SHRINK};
+use super::settings::{REPLAY, SAVE, SHRINK, Settings};
 use crate::rng::seeds::SEED;
 use crate::run::vacuity::tally::Shortfall;
 use crate::shrink::names;

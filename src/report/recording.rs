@@ -119,7 +119,8 @@ pub fn load_trace(path: &Path) -> io::Result<RecordedTrace> {
     decode(File::open(path)?).ok_or_else(|| invalid(why))
 }
 
-fn encode(trace: &Trace, build: &str) -> Vec<u8> {
+/// Returns the contents of a trace file.
+pub fn encode(trace: &Trace, build: &str) -> Vec<u8> {
     let encoded = Encoded {
         build: build.to_string(),
         names: trace.names.clone(),
@@ -132,7 +133,7 @@ fn encode(trace: &Trace, build: &str) -> Vec<u8> {
 }
 
 /// Reads a trace event by event: an untrusted file may unpack to a thousand times its size.
-fn decode(mut file: impl Read) -> Option<RecordedTrace> {
+pub fn decode(mut file: impl Read) -> Option<RecordedTrace> {
     let mut magic = [0; MAGIC.len()];
     file.read_exact(&mut magic).ok().filter(|()| magic == MAGIC)?;
     let mut plain = BufReader::new(ZlibDecoder::new(BufReader::new(file)));

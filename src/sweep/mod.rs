@@ -2,11 +2,14 @@
 //!
 //! A seed that panics or hangs costs that seed only: a panic is caught, a thread that overruns the
 //! watchdog is abandoned and replaced. A crash of the whole process (an abort, a stack overflow, no memory left) costs
-//! only one seed if the seeds run in child processes: [`children`].
+//! only one seed if the seeds run in child processes: a [`pool`] of [`worker`]s.
 
-pub mod children;
+pub mod pool;
 pub mod rates;
+pub mod stderr;
+pub mod worker;
 
+use crate::host::lock;
 use crate::rng::seeds::Seeds;
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -212,11 +215,6 @@ fn work<T, F: Fn(u64) -> T>(shared: &Shared<T, F>, slot: &Mutex<Slot>) {
             return;
         }
     }
-}
-
-/// A lock whose holder cannot leave broken state behind, so poisoning means nothing.
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 /// The message of a panic.

@@ -3,6 +3,7 @@
 use super::exit::Failure;
 use super::recordings::build;
 use super::terminal::Terminal;
+use super::worker::{self, Reply, Request, Setup};
 use schism::report::file::unwritten;
 use schism::report::json;
 use schism::report::recording;
@@ -14,13 +15,13 @@ use schism::trace::digest::Digest;
 use schism_viewer::event;
 use schism_viewer::style::{Tone, WIDTH, wrap};
 use serde::Serialize;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::fmt::Display;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
 
 /// A run that is to be repeated.
 pub struct Again<'a> {
-    /// The scenario as named on the command line.
-    pub argument: &'a str,
     /// The scenario.
     pub scenario: &'a Scenario,
     /// The system.
@@ -48,48 +49,50 @@ struct Conclusion {
 
 /// One circumstance that differs for a run in a fresh process. The local hour can be changed for a single process; the
 /// hour in UTC cannot.
-struct Varied {
-    name: &'static str,
-    apply: fn(&mut Command, &Path),
-    on_one_processor: bool,
+#[derive(Clone, Copy)]
+enum Varied {
+    Home,
+    Path,
+    TimeZone,
+    Language,
+    Folder,
+    Processors,
+    Logs,
 }
 
-impl Varied {
-    const fn by(name: &'static str, apply: fn(&mut Command, &Path)) -> Varied {
-        Varied { name, apply, on_one_processor: false }
-    }
-}
-
-/// What decides which file a command line means: for a system that is a program it must stay as it is.
-const WHERE_PROGRAMS_ARE: [&str; 3] = ["the home folder", "PATH", "the folder"];
-
-const VARIED: [Varied; 7] = [
-    Varied::by("the home folder", |command, folder| {
-        command.env("HOME", folder).env("USERPROFILE", folder);
-    }),
-    Varied::by("PATH", |command, folder| {
-        command.env("PATH", folder);
-    }),
-    // In this form no table of zones is needed. No real zone has this offset.
-    Varied::by("the time zone (with it the hour and the date here)", |command, _| {
-        command.env("TZ", "SCH-11:47");
-    }),
-    Varied::by("the language", |command, _| {
-        command.env("LANG", "tr_TR.UTF-8").env("LC_ALL", "tr_TR.UTF-8").env("LANGUAGE", "tr");
-    }),
-    Varied::by("the folder", |command, folder| {
-        command.current_dir(folder);
-    }),
-    Varied::by("the number of processors", |_, _| {}).on_one(),
-    Varied::by("logs", |command, _| {
-        command.env("SCHISM_LOG", "debug");
-    }),
+const VARIED: [(Varied, &str); 7] = [
+    (Varied::Home, "the home folder"),
+    (Varied::Path, "PATH"),
+    (Varied::TimeZone, "the time zone (with it the hour and the date here)"),
+    (Varied::Language, "the language"),
+    (Varied::Folder, "the folder"),
+    (Varied::Processors, "the number of processors"),
+    (Varied::Logs, "logs"),
 ];
 
-impl Varied {
-    const fn on_one(self) -> Varied {
-        Varied { on_one_processor: true, ..self }
+/// Calls `start` with `command` changed in these circumstances; `folder` is an empty directory.
+fn vary<T: Send>(
+    varied: &[(Varied, &str)],
+    mut command: Command,
+    folder: &Path,
+    start: impl FnOnce(Command) -> T + Send,
+) -> T {
+    let mut is_pinned = false;
+    for (varied, _) in varied {
+        match varied {
+            Varied::Home => _ = command.env("HOME", folder).env("USERPROFILE", folder),
+            Varied::Path => _ = command.env("PATH", folder),
+            // In this form no table of zones is needed. No real zone has this offset.
+            Varied::TimeZone => _ = command.env("TZ", "SCH-11:47"),
+            Varied::Language => {
+                _ = command.envs([("LANG", "tr_TR.UTF-8"), ("LC_ALL", "tr_TR.UTF-8"), ("LANGUAGE", "tr")])
+            }
+            Varied::Folder => _ = command.current_dir(folder),
+            Varied::Processors => is_pinned = true,
+            Varied::Logs => _ = command.env("SCHISM_LOG", "debug"),
+        }
     }
+    if is_pinned { on_one_processor(|| start(command)) } else { start(command) }
 }
 
 /// The fresh process in which all of these differ.
@@ -97,12 +100,6 @@ const ELSEWHERE: &str =
     "in a fresh process with another home, PATH, time zone, language and folder, on one processor, with logs";
 
 impl Again<'_> {
-    /// What is varied for this system.
-    fn varied(&self) -> Vec<&'static Varied> {
-        let is_program = self.system.program().is_some();
-        VARIED.iter().filter(|varied| !(is_program && WHERE_PROGRAMS_ARE.contains(&varied.name))).collect()
-    }
-
     /// Repeats the run in every circumstance, prints a line for each, and says whether all were identical.
     pub fn check(&self, first: &Run, terminal: &mut Terminal) -> Result<bool, Failure> {
         let again = |seed| run(self.scenario, self.system, seed, self.options);
@@ -110,17 +107,19 @@ impl Again<'_> {
         for (circumstance, run) in repeat::in_process(self.seed, again)? {
             here &= report(first, circumstance, run.outcome.digest, &run.trace, terminal)?;
         }
-        let (outcome, trace) = self.in_a_fresh_process(&[])?;
-        let fresh = report(first, "in a fresh process", outcome.digest, &trace, terminal)?;
-        let all = self.varied();
-        let (outcome, trace) = self.in_a_fresh_process(&all)?;
-        let elsewhere = report(first, ELSEWHERE, outcome.digest, &trace, terminal)?;
+        let (digest, trace) = self.in_a_fresh_process(&[])?;
+        let fresh = report(first, "in a fresh process", digest, &trace, terminal)?;
+        let mut all = VARIED.to_vec();
+        if self.system.program().is_some() {
+            // These decide which file a command line means.
+            all.retain(|(varied, _)| !matches!(varied, Varied::Home | Varied::Path | Varied::Folder));
+        }
+        let (digest, trace) = self.in_a_fresh_process(&all)?;
+        let elsewhere = report(first, ELSEWHERE, digest, &trace, terminal)?;
         let mut culprits = Vec::new();
-        if fresh && !elsewhere {
-            for varied in self.varied() {
-                let (outcome, _) = self.in_a_fresh_process(&[varied])?;
-                culprits.extend((outcome.digest != first.outcome.digest).then_some(varied.name));
-            }
+        for varied in all.into_iter().filter(|_| fresh && !elsewhere) {
+            let (digest, _) = self.in_a_fresh_process(&[varied])?;
+            culprits.extend((digest != first.outcome.digest).then_some(varied.1));
         }
         if let Some(conclusion) = conclude(here, fresh, elsewhere, &culprits) {
             if terminal.json {
@@ -133,30 +132,19 @@ impl Again<'_> {
     }
 
     /// In a new process, with these things different from what they are here.
-    fn in_a_fresh_process(&self, varied: &[&Varied]) -> Result<(Outcome, Trace), Failure> {
-        let folder = Scratch::new()?;
-        let trace_path = folder.0.join("again.trace");
-        // A name stays a name; a path must survive the change of folder.
-        let argument = match std::fs::canonicalize(self.argument) {
-            Ok(path) => path.display().to_string(),
-            Err(_) => self.argument.to_string(),
-        };
-        let mut command = Command::new(std::env::current_exe()?);
-        command.args(["run", &argument, "--system", self.system.name(), "--format", "json", "--no-record"]);
-        command.args(["--seed", &self.seed.to_string(), "--check-steps", &self.options.budget.steps.to_string()]);
-        command.args(["--sim", &self.scenario.simulator().to_string()]);
-        command.arg("--trace-out").arg(&trace_path);
-        varied.iter().for_each(|varied| (varied.apply)(&mut command, &folder.0));
-        command.stdin(Stdio::null()).stderr(Stdio::null());
-        let one = varied.iter().any(|varied| varied.on_one_processor);
-        let output = if one { on_one_processor(|| command.output()) } else { command.output() }?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        // Of a recorded run, a comparison with the recording follows.
-        let outcome = text.lines().find_map(|line| serde_json::from_str(line).ok());
-        let Some(outcome) = outcome else {
-            return Err(Failure::Harness(format!("the run in a fresh process ended with {}", output.status)));
-        };
-        Ok((outcome, recording::load_trace(&trace_path)?.trace))
+    fn in_a_fresh_process(&self, varied: &[(Varied, &str)]) -> Result<(Digest, Trace), Failure> {
+        let failed = |why: &dyn Display| Failure::Harness(format!("the run in a fresh process failed: {why}"));
+        let folder = tempfile::tempdir().map_err(|error| unwritten(&std::env::temp_dir(), &error))?;
+        let setup = Setup::new(self.scenario, self.system, self.options, None);
+        let reply = vary(varied, worker::command(), folder.path(), |command| {
+            let mut worker = setup.spawn(command, |_| ())?;
+            worker.send(&Request { seed: self.seed, record: false, trace: true });
+            worker.receive::<Result<Reply, String>>(Duration::MAX)
+        });
+        let reply = reply.map_err(|error| failed(&error))?.map_err(|why| failed(&why))?;
+        let outcome: Outcome = serde_json::from_str(&reply.outcome).map_err(|error| failed(&error))?;
+        let recorded = reply.trace.and_then(|bytes| recording::decode(&bytes[..]));
+        Ok((outcome.digest, recorded.ok_or_else(|| failed(&"its trace is too long"))?.trace))
     }
 }
 
@@ -232,24 +220,6 @@ fn report(
     Ok(identical)
 }
 
-/// A folder of one's own, removed at the end.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> std::io::Result<Scratch> {
-        let path = std::env::temp_dir().join(format!("schism-again-{}", std::process::id()));
-        std::fs::create_dir_all(&path).map_err(|error| unwritten(&path, &error))?;
-        Ok(Scratch(path))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // If it cannot be removed, the operating system cleans its temporary folder at some time.
-        let _ = std::fs::remove_dir_all(Path::new(&self.0));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -268,14 +238,13 @@ mod tests {
     #[test]
     fn everything_around_the_process_is_different_there() {
         let folder = tempfile::tempdir().unwrap();
-        let around = |varied: &[&Varied]| {
+        let around = |varied: &[(Varied, &str)]| {
             let mut command = Command::new("/bin/sh");
             command.args(["-c", "pwd; echo \"$HOME|$PATH|$LC_ALL|$SCHISM_LOG\"; /bin/date +%z; /usr/bin/nproc"]);
-            varied.iter().for_each(|varied| (varied.apply)(&mut command, folder.path()));
-            let output = if varied.is_empty() { command.output() } else { on_one_processor(|| command.output()) };
+            let output = vary(varied, command, folder.path(), |mut command| command.output());
             String::from_utf8(output.unwrap().stdout).unwrap().lines().map(String::from).collect::<Vec<_>>()
         };
-        let (here, there) = (around(&[]), around(&VARIED.iter().collect::<Vec<_>>()));
+        let (here, there) = (around(&[]), around(&VARIED));
         for (here, there) in here.iter().zip(&there).take(3) {
             assert_ne!(here, there);
         }

@@ -5,15 +5,13 @@
 //! that is kept from run to run shows as a second digest.
 
 use super::warn::warn;
-use super::worker::{Worker, WorkerReply};
-use schism::report::json;
+use super::worker::{self, Reply, Request, Setup};
 use schism::rng::seeds::Seeds;
-use schism::run::System;
-use schism::run::{Options, Outcome, Verdict, run};
+use schism::run::{Options, Outcome, System};
 use schism::scenario::Scenario;
-use schism::sweep::children::{Children, NoAnswer};
+use schism::sweep::pool::WorkerPool;
+use schism::sweep::worker::WorkerError;
 use schism::trace::digest::Digest;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -53,21 +51,17 @@ pub enum NoRun {
 
 /// Runs seeds.
 pub struct Isolation {
-    /// What is run.
-    pub scenario: Scenario,
-    /// With which system.
-    pub system: System,
-    /// The options of each run.
-    pub options: Options,
+    scenario: Scenario,
+    system: System,
+    options: Options,
     /// Whether violations are recorded.
-    pub record: bool,
-    /// Where.
-    pub place: Place,
-    /// Which seeds are run twice.
-    pub sample: Sample,
-    /// How many recordings there are.
-    pub recorded: Arc<AtomicUsize>,
-    children: Children,
+    record: bool,
+    place: Place,
+    /// The seeds that are run twice.
+    sample: Sample,
+    /// How many recordings have been written.
+    pub recorded: AtomicUsize,
+    workers: WorkerPool,
 }
 
 /// Seeds spread evenly over a sweep; the last is always one of them, so that others have run before.
@@ -109,41 +103,29 @@ impl Isolation {
         record: bool,
         (watchdog, memory_mb): (Duration, u64),
     ) -> Isolation {
-        let command = move || Worker::command(system, &options, record, memory_mb);
-        let mut children = Children::new(command, Worker::greeting(scenario), watchdog);
-        children.heard = Arc::new(warn);
-        if let Place::Beside(seeds) = place {
-            children.seeds_each = seeds;
-        }
-        let recorded = Arc::default();
-        Isolation { scenario: scenario.clone(), system, options, record, place, sample, recorded, children }
+        let setup = Setup::new(scenario, system, &options, Some(memory_mb));
+        let spawn = move || setup.spawn(worker::command(), |line| warn(line.trim_end()));
+        let workers = WorkerPool::new(spawn, if let Place::Beside(seeds) = place { seeds } else { 1 }, watchdog);
+        let recorded = AtomicUsize::new(0);
+        Isolation { scenario: scenario.clone(), system, options, record, place, sample, recorded, workers }
     }
 
-    /// Runs a seed; twice, if it is of the sample.
+    /// Runs a seed; twice, if it is in the sample.
     pub fn run(&self, seed: u64) -> Result<Done, NoRun> {
-        let mut done = match self.place {
-            Place::Here => self.here(seed),
-            Place::Beside(1) => read(self.children.ask_fresh(seed)),
-            Place::Beside(_) => read(self.children.ask(seed)),
-        }?;
+        let record = self.record && self.recorded.load(Ordering::Relaxed) < FILES;
+        let request = |seed| Request { seed, ..Request::default() };
+        let first = Request { record, ..request(seed) };
+        let mut done = read(match self.place {
+            Place::Here => Ok(first.run(&self.scenario, self.system, &self.options)),
+            Place::Beside(_) => self.workers.call(&first),
+        })?;
         if self.sample.holds(seed) {
-            let another = seed.checked_add(1).unwrap_or(0);
-            let other = match self.place {
-                Place::Beside(1) => read(self.children.ask_after(another, seed)),
-                _ => read(self.children.ask_fresh(seed)),
-            };
+            // One of the two runs is alone in its process, and the other is not.
+            let before = (self.place == Place::Beside(1)).then(|| request(seed.wrapping_add(1)));
+            let other = read(self.workers.repeat(before.as_ref(), &request(seed)));
             done.compared = Some(self.compare(done.outcome.digest, other));
         }
         Ok(done)
-    }
-
-    fn here(&self, seed: u64) -> Result<Done, NoRun> {
-        let run = run(&self.scenario, self.system, seed, &self.options);
-        let run = run.map_err(|error| NoRun::Refused(error.to_string()))?;
-        let is_wanted = self.record && run.outcome.verdict == Verdict::Violation;
-        let wanted = is_wanted && self.recorded.load(Ordering::Relaxed) < FILES;
-        let recording = wanted.then(|| run.recording().to_toml());
-        Ok(Done { line: json::outcome(&run.outcome), outcome: run.outcome, recording, compared: None })
     }
 
     /// Compares the two runs of a seed.
@@ -163,20 +145,16 @@ impl Isolation {
     }
 }
 
-/// What an answer of a worker means.
-fn read(answer: Result<String, NoAnswer>) -> Result<Done, NoRun> {
-    let answer = answer.map_err(|none| match none {
-        NoAnswer::Died(why) => NoRun::Died(why),
-        NoAnswer::NotStarted(why) => NoRun::Refused(why),
-        NoAnswer::Hung => NoRun::Hung,
-    })?;
-    let garbled = |error: serde_json::Error| NoRun::Refused(format!("its process answered something else: {error}"));
-    match serde_json::from_str(&answer).map_err(garbled)? {
-        WorkerReply::Ran { outcome: line, recording } => {
-            Ok(Done { outcome: serde_json::from_str(&line).map_err(garbled)?, line, recording, compared: None })
-        }
-        WorkerReply::Refused(why) | WorkerReply::Panicked(why) => Err(NoRun::Refused(why)),
-    }
+/// Interprets the reply of a worker.
+fn read(reply: Result<Result<Reply, String>, WorkerError>) -> Result<Done, NoRun> {
+    let no_run = |error| match error {
+        WorkerError::TimedOut => NoRun::Hung,
+        WorkerError::Died { .. } => NoRun::Died(error.to_string()),
+        _ => NoRun::Refused(error.to_string()),
+    };
+    let Reply { outcome: line, recording, .. } = reply.map_err(no_run)?.map_err(NoRun::Refused)?;
+    let outcome = serde_json::from_str(&line).map_err(|error| no_run(error.into()))?;
+    Ok(Done { outcome, line, recording, compared: None })
 }
 
 #[cfg(test)]
@@ -201,28 +179,26 @@ mod tests {
     #[cfg(unix)]
     fn leaky(place: Place, leaks: bool) -> Isolation {
         let scenario = schism::scenario::load("split-brain").unwrap();
-        let mut outcome = run(&scenario, System::RAFT, 0, &Options::default()).unwrap().outcome;
+        let mut outcome = schism::run::run(&scenario, System::RAFT, 0, &Options::default()).unwrap().outcome;
         outcome.digest = Digest(0);
-        let answer = WorkerReply::Ran { outcome: json::outcome(&outcome), recording: None };
-        let answer = serde_json::to_string(&answer).unwrap();
+        let answer = Reply { outcome: schism::report::json::outcome(&outcome), recording: None, trace: None };
+        let answer = serde_json::to_string(&Ok::<_, String>(answer)).unwrap();
         let digest = Digest(0).to_string();
         let (before, after) = answer.split_once(&digest).unwrap();
         let count = if leaks { "$((n+1))" } else { "1" };
-        let script = format!(
-            "read greeting; n=0; while read seed; do n={count}; printf '%s%032d%s\\n' \"$BEFORE\" $n \"$AFTER\"; done"
-        );
+        let script =
+            format!("n=0; while read seed; do n={count}; printf '%s%032d%s\\n' \"$BEFORE\" $n \"$AFTER\"; done");
         let (before, after) = (before.to_string(), after.to_string());
-        let command = move || {
+        let spawn = move || {
             let mut command = std::process::Command::new("sh");
             command.args(["-c", &script]).env("BEFORE", &before).env("AFTER", &after);
-            command
+            schism::sweep::worker::Worker::spawn(command, |_| ())
         };
         let sample = Sample::of(Seeds::first(6), None);
         let limits = (Duration::from_secs(60), 4096);
         let isolation = Isolation::new(&scenario, (System::RAFT, Options::default()), (place, sample), false, limits);
-        let mut children = Children::new(command, String::new(), limits.0);
-        children.seeds_each = 50;
-        Isolation { children, ..isolation }
+        let Place::Beside(seeds) = place else { panic!("only workers can be replaced by a script") };
+        Isolation { workers: WorkerPool::new(spawn, seeds, limits.0), ..isolation }
     }
 
     #[cfg(unix)]

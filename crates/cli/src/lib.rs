@@ -135,7 +135,7 @@ enum Command<M: More> {
     Sweep(merge::SweepOrMerge),
     /// Run the seeds that a sweep asks for on standard input; started by the sweep itself.
     #[command(hide = true)]
-    Worker(worker::Worker),
+    Worker,
     /// Run what was recorded again, a file or a folder of them, and say whether it still goes the same way.
     Replay(replay::Replay),
     /// Make a failing run as small as it can be while the same check fails.
@@ -340,7 +340,7 @@ fn dispatch<M: More>(cli: Cli<M>) -> Result<Exit, Failure> {
         Command::Run(command) => command.run(terminal),
         Command::Compare(command) => command.run(terminal),
         Command::Sweep(command) => command.run(terminal),
-        Command::Worker(command) => command.run(),
+        Command::Worker => worker::serve(),
         Command::Replay(command) => command.run(terminal),
         Command::Shrink(command) => command.run(terminal),
         Command::Check(command) => command.run(terminal),

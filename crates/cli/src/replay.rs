@@ -87,7 +87,7 @@ pub fn replay(
     // Another run says nothing about the build.
     let trace = if is_other { None } else { trace_beside(Path::new(file))? };
     let now = run(&scenario, system, seed, options)?;
-    let again = Again { argument: file, scenario: &scenario, system, seed, options };
+    let again = Again { scenario: &scenario, system, seed, options };
     let mut command = replay_command(Path::new(file));
     if is_other {
         command += &format!(" --system {system} --seed {seed} --sim {}", scenario.simulator());

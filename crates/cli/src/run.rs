@@ -37,7 +37,7 @@ impl RunOne {
         let (system, seed) = (self.which.or_that_of(&scenario)?, self.seed.seed);
         let scenario = self.sim.apply(scenario, &[system])?;
         let done = run(&scenario, system, seed, &options)?;
-        let again = Again { argument, scenario: &scenario, system, seed, options: &options };
+        let again = Again { scenario: &scenario, system, seed, options: &options };
         let command = run_command(&portable(argument), system.name(), seed, scenario.simulator());
         let shown = self.show.show(&done, &again, (&command, false), terminal)?;
         Ok(shown.exit(done.outcome.verdict.into()))

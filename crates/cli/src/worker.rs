@@ -1,110 +1,105 @@
-//! `schism worker`: runs the seeds that a sweep asks for, one after the other. Not for people.
+//! `schism worker`: runs seeds for a sweep or a determinism check, one after the other. Not for people.
 //!
-//! Standard input: the scenario as a JSON string of its file, then a seed a line. Standard output: a [`WorkerReply`] a line.
-//! When the input ends, so does the process, at once: its parent is done with it, or dead.
+//! It reads a [`Setup`], and then answers each [`Request`] with a [`Reply`], or with the reason why the seed has no outcome.
 
 use super::exit::{Exit, Failure};
 use super::interrupt::Interrupt;
-use super::{Which, options};
-use clap::Args;
-use schism::report::json;
-use schism::run::System;
-use schism::run::{Options, Verdict, run};
+use super::options;
+use schism::report::{json, recording};
+use schism::run::{Options, System, Verdict, run};
 use schism::scenario::Scenario;
 use schism::sweep::said;
+use schism::sweep::worker::{self, Worker, WorkerError};
 use serde::{Deserialize, Serialize};
-use std::io::{self, BufRead, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
-use std::sync::mpsc::channel;
 
-/// Arguments of `schism worker`.
-#[derive(Args)]
-pub struct Worker {
-    #[command(flatten)]
-    which: Which,
-    /// Budget of the search checker, in steps.
-    #[arg(long)]
-    check_steps: u64,
-    /// Send the recordings of violations along.
-    #[arg(long)]
-    record: bool,
-    /// The most memory that this process may map, in MiB.
-    #[arg(long)]
-    memory: Option<u64>,
-}
-
-/// The result of a seed.
+/// The part of the work that all seeds share.
 #[derive(Serialize, Deserialize)]
-pub enum WorkerReply {
-    /// It ran to its end.
-    Ran {
-        /// The line of its outcome, as in a log.
-        outcome: String,
-        /// The run in explicit form, if it is a violation and recordings are requested.
-        recording: Option<String>,
-    },
-    /// The harness refused to run it.
-    Refused(String),
-    /// The harness panicked.
-    Panicked(String),
+pub struct Setup {
+    /// The scenario, as TOML.
+    scenario: String,
+    system: String,
+    check_steps: u64,
+    /// The most memory that the worker may map, in MiB.
+    memory_mb: Option<u64>,
 }
 
-impl Worker {
-    /// The command that starts one.
-    pub fn command(system: System, options: &Options, record: bool, memory_mb: u64) -> Command {
-        // The program that runs now, even if a build has replaced its file meanwhile.
-        let program = if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() };
-        let mut command = Command::new(program.unwrap_or_else(|_| "schism".into()));
-        command.args(["worker", "--system", system.name(), "--check-steps", &options.budget.steps.to_string()]);
-        command.args(["--memory", &memory_mb.to_string()]).args(record.then_some("--record"));
-        // Its answers are no output of the command, and its seeds are asked for one by one.
-        command.env_remove(schism::rng::seeds::SEEDS).env_remove(schism::rng::seeds::SEED);
-        command
-    }
+/// A seed to run.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Request {
+    pub seed: u64,
+    /// Whether to return the recording of a violation.
+    pub record: bool,
+    /// Whether to return the trace.
+    pub trace: bool,
+}
 
-    /// The first line that a worker reads.
-    pub fn greeting(scenario: &Scenario) -> String {
-        serde_json::to_string(&scenario.to_toml()).expect("text is JSON")
-    }
+/// The result of a seed that ran to its end.
+#[derive(Serialize, Deserialize)]
+pub struct Reply {
+    /// The outcome, as a line of a log.
+    pub outcome: String,
+    /// The run in explicit form, as TOML.
+    pub recording: Option<String>,
+    /// The contents of a trace file.
+    pub trace: Option<Vec<u8>>,
+}
 
-    /// Answers until its input ends.
-    pub fn run(&self) -> Result<Exit, Failure> {
-        Interrupt::leave_to_parent()?;
-        // A bound would be its nodes' bound too, and some runtimes map far more than they use.
-        let has_processes = self.which.system.is_some_and(|system| system.program().is_some());
-        bound_memory(self.memory.filter(|_| !has_processes))?;
-        let mut greeting = String::new();
-        io::stdin().lock().read_line(&mut greeting)?;
-        let text: String = serde_json::from_str(&greeting).map_err(Failure::input)?;
-        let scenario = Scenario::parse("the scenario of the sweep", &text);
-        let scenario = scenario?;
-        let (sender, seeds) = channel();
-        std::thread::spawn(move || {
-            let asked = io::stdin().lock().lines().map_while(Result::ok).map_while(|line| line.parse().ok());
-            asked.map(|seed| sender.send(seed)).take_while(Result::is_ok).for_each(drop);
-            std::process::exit(0);
-        });
-        for seed in seeds {
-            let answer = serde_json::to_string(&self.answer(&scenario, seed)).expect("an answer is plain data");
-            writeln!(io::stdout().lock(), "{answer}")?;
-        }
-        Ok(Exit::Expected)
-    }
-
-    fn answer(&self, scenario: &Scenario, seed: u64) -> WorkerReply {
-        let options = options(Some(self.check_steps));
-        let system = self.which.system.unwrap_or(System::RAFT);
-        match catch_unwind(AssertUnwindSafe(|| run(scenario, system, seed, &options))) {
-            Ok(Ok(run)) => {
-                let wanted = self.record && run.outcome.verdict == Verdict::Violation;
-                let recording = wanted.then(|| run.recording().to_toml());
-                WorkerReply::Ran { outcome: json::outcome(&run.outcome), recording }
-            }
-            Ok(Err(error)) => WorkerReply::Refused(error.to_string()),
-            Err(payload) => WorkerReply::Panicked(said(payload.as_ref())),
+impl Setup {
+    pub fn new(scenario: &Scenario, system: System, options: &Options, memory_mb: Option<u64>) -> Setup {
+        // The nodes of a program would inherit the limit, and some runtimes map far more than they use.
+        let memory_mb = memory_mb.filter(|_| system.program().is_none());
+        Setup {
+            scenario: scenario.to_toml(),
+            system: system.name().into(),
+            check_steps: options.budget.steps,
+            memory_mb,
         }
     }
+
+    /// Starts a worker with a [`command`], and sends it this setup.
+    pub fn spawn(&self, command: Command, on_stderr: fn(&str)) -> Result<Worker, WorkerError> {
+        let mut worker = Worker::spawn(command, on_stderr)?;
+        worker.send(self);
+        Ok(worker)
+    }
+}
+
+impl Request {
+    /// Runs the seed in this process. The error says why the harness refused or panicked.
+    pub fn run(self, scenario: &Scenario, system: System, options: &Options) -> Result<Reply, String> {
+        let run = catch_unwind(AssertUnwindSafe(|| run(scenario, system, self.seed, options)));
+        let run = run.map_err(|payload| said(payload.as_ref()))?.map_err(|error| error.to_string())?;
+        Ok(Reply {
+            outcome: json::outcome(&run.outcome),
+            recording: (self.record && run.outcome.verdict == Verdict::Violation).then(|| run.recording().to_toml()),
+            trace: self.trace.then(|| recording::encode(&run.trace, "")),
+        })
+    }
+}
+
+/// The command that starts a worker.
+pub fn command() -> Command {
+    // The program that runs now, even if a build has replaced its file meanwhile.
+    let program = if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() };
+    let mut command = Command::new(program.unwrap_or_else(|_| "schism".into()));
+    command.arg("worker").env_remove(schism::rng::seeds::SEEDS).env_remove(schism::rng::seeds::SEED);
+    command
+}
+
+/// Answers requests until standard input ends.
+pub fn serve() -> Result<Exit, Failure> {
+    Interrupt::leave_to_parent()?;
+    let setup: Setup = worker::read_setup().map_err(Failure::input)?;
+    bound_memory(setup.memory_mb)?;
+    let scenario = Scenario::parse("the scenario of the sweep", &setup.scenario)?;
+    let system = System::named(&setup.system).map_err(Failure::input)?;
+    let options = options(Some(setup.check_steps));
+    for request in worker::requests::<Request>() {
+        worker::reply(&request.map_err(Failure::input)?.run(&scenario, system, &options))?;
+    }
+    Ok(Exit::Expected)
 }
 
 /// Limits the memory that this process may map: beyond that an allocation fails, which ends it. Only Linux enforces it.

@@ -5,7 +5,7 @@ use super::grader::{Grader, Lost, Place, has_sandbox};
 use super::hand_in::{HandIn, hand_ins};
 use super::salt::salt;
 use crate::cluster::child::patience;
-use crate::course::grade::Graded;
+use crate::course::grade::Tried;
 use crate::course::{Course, Part, Ready, Step, Trial};
 use crate::{Pace, system};
 use clap::{Args, Subcommand};
@@ -16,7 +16,6 @@ use schism_cli::recordings::program_name;
 use schism_cli::warn::warn;
 use schism_cli::{Exit, Failure, Jobs, Terminal, load};
 use schism_viewer::style::{Tone, WIDTH, hang, wrap};
-use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -81,25 +80,6 @@ struct Grade {
     outputs: Outputs,
 }
 
-#[derive(Serialize)]
-struct StepLine<'a> {
-    name: &'a str,
-    title: &'a str,
-    service: &'static str,
-    build: &'a str,
-    trials: Vec<TrialLine<'a>>,
-}
-
-#[derive(Serialize)]
-struct TrialLine<'a> {
-    name: &'a str,
-    scenario: &'a str,
-    thrown: &'a str,
-    points: u32,
-    practice: &'a str,
-    held_out: u64,
-}
-
 impl CourseArgs {
     /// Shows or grades.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
@@ -116,7 +96,7 @@ impl Folder {
         let shown = path.display();
         let text = std::fs::read_to_string(&path).map_err(|error| {
             Failure::input(format!(
-                "{shown}: {error}; name the folder of a course with --course (this repository has {OURS})"
+                "{shown}: {error}; name the folder of a course with --course (the schism repository has one in {OURS})"
             ))
         })?;
         Course::parse(&text).map_err(|why| Failure::input(format!("{shown}: {why}")))
@@ -153,7 +133,7 @@ impl List {
         let shown = course.steps.iter().filter(|step| only.is_none_or(|only| only.name == step.name));
         if terminal.json {
             for step in shown.clone() {
-                terminal.line(&json::line("step", line(step)))?;
+                terminal.line(&json::line("step", step))?;
             }
             terminal.line(&json::line("steps", serde_json::json!({ "steps": shown.count() })))?;
             return Ok(Exit::Expected);
@@ -172,20 +152,6 @@ impl List {
         }
         text.push_str(&format!("\nA step in full: {} course list NAME\n", program_name()));
         terminal.print(&style.plain_text(&text)).map(|()| Exit::Expected)
-    }
-}
-
-fn line(step: &Step) -> StepLine<'_> {
-    let trials = step.trials.iter().map(|trial| {
-        let Trial { name, scenario, thrown, points, practice, held_out } = trial;
-        TrialLine { name, scenario, thrown, points: *points, practice, held_out: *held_out }
-    });
-    StepLine {
-        name: &step.name,
-        title: &step.title,
-        service: step.service.name(),
-        build: &step.build,
-        trials: trials.collect(),
     }
 }
 
@@ -226,13 +192,8 @@ impl Grade {
                  you have written. Grade where they can reach nothing but their own work, in a container for each."
             ));
         }
-        let place = Place {
-            hand_in: None,
-            hidden,
-            home: std::env::home_dir(),
-            is_sandbox: sandbox.is_ok(),
-            jobs: self.jobs.count(),
-        };
+        let (home, jobs) = (std::env::home_dir(), self.jobs.count());
+        let place = Place { hand_in: None, hidden, home, is_sandbox: sandbox.is_ok(), jobs };
         let setting = Setting {
             reveals: self.reveal,
             has_held_out: salt.is_some(),
@@ -241,13 +202,8 @@ impl Grade {
         };
         let mut book = Book::new(&self.outputs, setting, &ready, terminal)?;
         for hand_in in &hand_ins {
-            book.begin(&hand_in.student)?;
-            let place = Place {
-                hand_in: Some(hand_in.folder.clone()),
-                hidden: place.hidden.clone(),
-                home: place.home.clone(),
-                ..place
-            };
+            book.begin(&hand_in.student);
+            let place = Place { hand_in: Some(hand_in.folder.clone()), ..place.clone() };
             let student =
                 Student { course: &course, hand_in, place, limit: Duration::from_secs(self.limit), grader: None };
             student.grade(&ready, salt.as_deref(), &mut book)?;
@@ -327,18 +283,17 @@ impl Student<'_> {
                 };
                 let bar = book
                     .progress(seeds.len() as u64, &format!("{} {} {}", self.hand_in.student, step.name, trial.name));
-                let mut each = || bar.inc(1);
                 let tried = match is_over {
-                    true => Ok(Ok(Vec::new())),
-                    false => self.grader().and_then(|grader| grader.try_seeds(system, scenario, &seeds, &mut each)),
+                    true => Ok(Ok(Tried::default())),
+                    false => self.grader().and_then(|grader| grader.try_seeds(system, scenario, &seeds, || bar.inc(1))),
                 };
                 bar.finish_and_clear();
                 let row = match self.keep(tried) {
                     Ok(tried) => {
-                        let graded = Graded::new(part, trial, seeds.len(), tried.map_err(Failure::input)?);
-                        is_over |= graded.failed.iter().any(|failed| failed.reason.is_about_time());
-                        let hint = graded.failed.first().and_then(|failed| self.course.hint(step, &failed.reason));
-                        Row::graded(step, trial, graded, hint, self.hand_in, system)
+                        let tried = tried.map_err(Failure::input)?;
+                        is_over |= tried.failed.as_ref().is_some_and(|failed| failed.reason.is_about_time());
+                        let hint = tried.failed.as_ref().and_then(|failed| self.course.hint(step, &failed.reason));
+                        Row::without(step, trial, part, "not_run", "", self.hand_in).graded(tried, trial, system, hint)
                     }
                     Err((state, why)) => {
                         is_over = true;

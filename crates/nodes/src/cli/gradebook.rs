@@ -1,7 +1,7 @@
 //! What a course's programs are worth, as a table, JSON lines, CSV, Gradescope's `results.json`, and JUnit XML.
 
 use super::hand_in::HandIn;
-use crate::course::grade::Graded;
+use crate::course::grade::{Failed, Tried};
 use crate::course::{Part, Ready, Step, Trial};
 use clap::Args;
 use indicatif::ProgressBar;
@@ -86,37 +86,22 @@ struct Summary {
 }
 
 impl Row {
-    /// What the runs of a program showed.
-    pub fn graded(
-        step: &Step,
-        trial: &Trial,
-        graded: Graded,
-        hint: Option<&str>,
-        hand_in: &HandIn,
-        system: System,
-    ) -> Row {
-        let first = graded.failed.first();
-        let state = match first {
-            _ if graded.passed() => "passed",
-            Some(failed) if failed.reason.is_about_time() => failed.reason.name(),
-            Some(_) => "failed",
-            None => "not_run",
+    /// Fills in what the runs of a program showed: the points are for all seeds or for none.
+    pub fn graded(self, Tried { run, failed }: Tried, trial: &Trial, system: System, hint: Option<&str>) -> Row {
+        let Some(Failed { seed, reason, sentence }) = failed else {
+            let (state, points) = if run as u64 == self.seeds { ("passed", self.of) } else { ("not_run", 0) };
+            return Row { state, points, run, why: None, ..self };
         };
-        let scenario = &trial.scenario;
-        let again = |seed: u64| format!("{scenario} --system {} --seed {seed} --timeline", quoted(system.name()));
         Row {
-            state,
-            points: graded.points,
-            of: graded.of,
-            run: graded.run,
-            failed: graded.failed.len(),
-            reason: first.map(|failed| failed.reason.name()),
-            seed: first.map(|failed| failed.seed),
-            why: first.map(|failed| failed.sentence.clone()),
+            state: if reason.is_about_time() { reason.name() } else { "failed" },
+            run,
+            failed: 1,
+            reason: Some(reason.name()),
+            seed: Some(seed),
+            why: Some(sentence),
             hint: hint.map(|hint| hint.trim().to_owned()),
-            again: first.map(|failed| again(failed.seed)),
-            seeds: graded.seeds as u64,
-            ..Row::without(step, trial, graded.part, state, "", hand_in)
+            again: Some(format!("{} --system {} --seed {seed} --timeline", trial.scenario, quoted(system.name()))),
+            ..self
         }
     }
 
@@ -259,9 +244,8 @@ impl<'a> Book<'a> {
     }
 
     /// Turns to a student.
-    pub fn begin(&mut self, student: &str) -> Result<(), Failure> {
+    pub fn begin(&mut self, student: &str) {
         self.students.push((student.to_owned(), Vec::new()));
-        Ok(())
     }
 
     /// Enters and writes a row of the student.

@@ -1,24 +1,27 @@
 //! The grader of one student: a process of its own, so that whatever becomes of it, the others have their grades. Where there can
 //! be one it is in a sandbox, and each process of the student's nodes in a cell of its own there.
 //!
-//! On its standard input it gets an [`Order`] a line, on its standard output it answers with [`Reply`]s. It learns the seeds, and
+//! On its standard input it gets a [`Place`] and then [`Order`]s, as a [`Worker`]. It learns the seeds, and
 //! never the salt.
 
 use crate::cluster::child::patience;
 use crate::course::grade::{Tried, try_seed};
+use schism::host::lock;
 use schism::run::System;
 use schism::scenario::Scenario;
+use schism::sweep::worker::{self, Worker, WorkerError};
 #[cfg(target_os = "linux")]
 use schism_cli::bound_memory;
+use schism_cli::warn::warn;
 use schism_cli::{Exit, Failure, ready};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 /// The hidden command that is a grader.
@@ -37,7 +40,7 @@ const VARIABLES: [&str; 8] =
     ["JAVA_HOME", "LANG", "LC_ALL", "LD_LIBRARY_PATH", "PATH", "SCHISM_LOG", "SCHISM_NODES_PATIENCE", "TZ"];
 
 /// The first thing that a grader is told.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Place {
     /// The folder that was handed in; none only to try whether there can be a sandbox.
     pub hand_in: Option<PathBuf>,
@@ -60,22 +63,15 @@ enum Order {
     Try { system: String, scenario: String, seeds: Vec<u64>, limit: Duration },
 }
 
-/// What it says.
-#[derive(Serialize, Deserialize)]
-enum Reply {
-    /// It is ready, or the program starts; or why not.
-    Ready(Result<(), String>),
-    /// A seed has been run.
-    Seed,
-    /// What the seeds showed; or why the scenario cannot be run.
-    Tried(Result<Vec<Tried>, String>),
-}
+/// The reply to a [`Place`] and to [`Order::Start`]: whether the grader is ready or the program starts, or why not.
+type Ready = Result<(), String>;
+/// A reply to [`Order::Try`]: `None` after each seed, then what the seeds showed, or why the scenario cannot be run.
+type Progress = Option<Result<Tried, String>>;
 
 /// A grader, seen from outside. It ends when this is dropped, with all that it has started.
 pub struct Grader {
-    process: Child,
-    orders: ChildStdin,
-    replies: Receiver<String>,
+    worker: Worker,
+    /// The wall-clock time that one run may take.
     limit: Duration,
 }
 
@@ -88,31 +84,18 @@ impl Grader {
     /// # Errors
     /// Why there can be none here.
     pub fn start(place: &Place, limit: Duration) -> Result<Grader, Lost> {
-        let lost = |error: io::Error| ("grader_ended", error.to_string());
-        let mut command = command(place.is_sandbox).map_err(lost)?;
-        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(lost)?;
-        let (Some(orders), Some(output)) = (process.stdin.take(), process.stdout.take()) else {
-            unreachable!("both are pipes")
-        };
-        let (saying, replies) = channel();
-        std::thread::spawn(move || {
-            let lines = BufReader::new(output).lines().map_while(Result::ok);
-            lines.map(|line| saying.send(line)).take_while(Result::is_ok).for_each(drop);
-        });
-        let mut grader = Grader { process, orders, replies, limit };
-        match grader.ask(place, &mut || ())? {
-            Reply::Ready(Ok(())) => Ok(grader),
-            Reply::Ready(Err(why)) => Err(("unreadable", why)),
-            _ => Err(("grader_ended", "it answers something else".to_owned())),
-        }
+        let command = command(place.is_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
+        let worker = Worker::spawn(command, |line| warn(line.trim_end()));
+        let mut grader = Grader { worker: worker.map_err(|error| ("grader_ended", error.to_string()))?, limit };
+        grader.worker.send(place);
+        grader.receive::<Ready>()?.map_err(|why| ("unreadable", why))?;
+        Ok(grader)
     }
 
     /// Whether a program starts; if not, why.
-    pub fn starts(&mut self, system: System) -> Result<Result<(), String>, Lost> {
-        match self.ask(&Order::Start { system: system.name().to_owned() }, &mut || ())? {
-            Reply::Ready(starts) => Ok(starts),
-            _ => Err(("grader_ended", "it answers something else".to_owned())),
-        }
+    pub fn starts(&mut self, system: System) -> Result<Ready, Lost> {
+        self.worker.send(&Order::Start { system: system.name().to_owned() });
+        self.receive()
     }
 
     /// Runs a program with these seeds, up to the first that fails; `each` is called after each.
@@ -121,68 +104,42 @@ impl Grader {
         system: System,
         scenario: &Scenario,
         seeds: &[u64],
-        each: &mut dyn FnMut(),
-    ) -> Result<Result<Vec<Tried>, String>, Lost> {
+        each: impl Fn(),
+    ) -> Result<Result<Tried, String>, Lost> {
         let (system, scenario) = (system.name().to_owned(), scenario.to_toml());
-        let order = Order::Try { system, scenario, seeds: seeds.to_vec(), limit: self.limit };
-        match self.ask(&order, each)? {
-            Reply::Tried(tried) => Ok(tried),
-            _ => Err(("grader_ended", "it answers something else".to_owned())),
-        }
-    }
-
-    fn ask(&mut self, order: &impl Serialize, each: &mut dyn FnMut()) -> Result<Reply, Lost> {
-        let order = serde_json::to_string(order).expect("an order is plain data");
-        // One that has ended is heard of below.
-        let _ = writeln!(self.orders, "{order}").and_then(|()| self.orders.flush());
-        // A run, and then one node of it once more.
-        let most = 2 * (self.limit + patience().map_err(|why| ("grader_ended", why))?) + OWN_WORK;
+        self.worker.send(&Order::Try { system, scenario, seeds: seeds.to_vec(), limit: self.limit });
         loop {
-            match self.replies.recv_timeout(most).map(|line| serde_json::from_str(&line)) {
-                Ok(Ok(Reply::Seed)) => each(),
-                Ok(Ok(reply)) => return Ok(reply),
-                Err(RecvTimeoutError::Timeout) => {
-                    return Err((
-                        "too_slow",
-                        format!("its grader said nothing for {} s, and was ended", most.as_secs()),
-                    ));
-                }
-                Ok(Err(_)) | Err(RecvTimeoutError::Disconnected) => {
-                    let _ = self.process.kill();
-                    let how = self.process.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
-                    return Err((
-                        "grader_ended",
-                        format!("the process that graded it ended ({how}): was there too much to keep?"),
-                    ));
-                }
+            match self.receive::<Progress>()? {
+                Some(tried) => return Ok(tried),
+                None => each(),
             }
         }
     }
-}
 
-impl Drop for Grader {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, Lost> {
+        // A run, and then one node of it once more.
+        let timeout = 2 * (self.limit + patience().map_err(|why| ("grader_ended", why))?) + OWN_WORK;
+        self.worker.receive(timeout).map_err(|error| match error {
+            WorkerError::TimedOut => {
+                ("too_slow", format!("its grader said nothing for {} s, and was ended", timeout.as_secs()))
+            }
+            _ => {
+                // Students read this, so it omits the standard error, which may describe a held-out seed.
+                let (status, _) = self.worker.kill();
+                ("grader_ended", format!("the process that graded it ended ({status}): was there too much to keep?"))
+            }
+        })
     }
 }
 
 /// Whether programs can be run in a sandbox here; if not, why.
 pub fn has_sandbox() -> Result<(), String> {
-    let place = Place { hand_in: None, hidden: Vec::new(), home: None, is_sandbox: true, jobs: 1 };
-    let said = |error: io::Error| error.to_string();
-    let mut command = command(true).map_err(said)?;
-    let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-    let mut process = started.map_err(|error| format!("`setpriv` (of util-linux) cannot be started: {error}"))?;
-    if let Some(mut orders) = process.stdin.take() {
-        // One that has ended says why.
-        let _ = writeln!(orders, "{}", serde_json::to_string(&place).expect("a place is plain data"));
-    }
-    let output = process.wait_with_output().map_err(said)?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    match serde_json::from_slice(&output.stdout) {
-        Ok(Reply::Ready(ready)) => ready.map_err(|why| format!("{why} {complaint}").trim().to_owned()),
-        _ => Err(refused(complaint.trim())),
+    let worker = Worker::spawn(command(true).map_err(|error| error.to_string())?, |_| ());
+    let mut worker = worker.map_err(|error| format!("it needs `setpriv` (of util-linux), and {error}"))?;
+    worker.send(&Place { is_sandbox: true, jobs: 1, ..Place::default() });
+    match worker.receive::<Ready>(OWN_WORK) {
+        Ok(ready) => ready.map_err(|why| format!("{why} {}", worker.kill().1).trim().to_owned()),
+        Err(_) => Err(refused(&worker.kill().1)),
     }
 }
 
@@ -217,44 +174,30 @@ fn command(is_sandbox: bool) -> io::Result<Command> {
 
 /// Is a grader, until its input ends.
 pub fn serve() -> Result<Exit, Failure> {
-    let mut first = String::new();
-    io::stdin().lock().read_line(&mut first)?;
-    let place: Place = serde_json::from_str(&first).map_err(Failure::input)?;
-    let entered = enter(&place).map_err(|error| error.to_string());
-    let has_entered = entered.is_ok();
-    say(&Reply::Ready(entered))?;
-    if !has_entered {
+    let place: Place = worker::read_setup().map_err(Failure::input)?;
+    let entered: Ready = enter(&place).map_err(|error| error.to_string());
+    worker::reply(&entered)?;
+    if entered.is_err() {
         return Ok(Exit::Expected);
     }
-    // Once nobody wants to know any more it ends at once, whatever it is doing.
-    let (sender, orders) = channel();
-    std::thread::spawn(move || {
-        let lines = io::stdin().lock().lines().map_while(Result::ok);
-        lines.map(|line| sender.send(line)).take_while(Result::is_ok).for_each(drop);
-        std::process::exit(0);
-    });
-    for order in orders {
-        let reply = match serde_json::from_str(&order).map_err(Failure::input)? {
+    for order in worker::requests() {
+        match order.map_err(Failure::input)? {
             Order::Start { system } => {
-                let starts = |system| ready(system).map(drop).map_err(Failure::into_text);
-                Reply::Ready(System::named(&system).and_then(starts))
+                let starts: Ready = System::named(&system)
+                    .map_err(Failure::input)
+                    .and_then(ready)
+                    .map(drop)
+                    .map_err(Failure::into_text);
+                worker::reply(&starts)?;
             }
             Order::Try { system, scenario, seeds, limit } => {
                 let system = System::named(&system).map_err(Failure::input)?;
-                let scenario = Scenario::parse("the scenario of a trial", &scenario);
-                let scenario = scenario.map_err(Failure::from)?;
-                Reply::Tried(try_seeds(&scenario, system, &seeds, limit, place.jobs))
+                let scenario = Scenario::parse("the scenario of a trial", &scenario)?;
+                worker::reply(&Some(try_seeds(&scenario, system, &seeds, limit, place.jobs)))?;
             }
-        };
-        say(&reply)?;
+        }
     }
     Ok(Exit::Expected)
-}
-
-fn say(reply: &Reply) -> io::Result<()> {
-    let line = serde_json::to_string(reply).expect("a reply is plain data");
-    let mut output = io::stdout().lock();
-    writeln!(output, "{line}").and_then(|()| output.flush())
 }
 
 /// Enters the folder, or the sandbox with it.
@@ -287,7 +230,7 @@ fn try_seeds(
     seeds: &[u64],
     limit: Duration,
     jobs: usize,
-) -> Result<Vec<Tried>, String> {
+) -> Result<Tried, String> {
     let (next, is_over, done) = (AtomicUsize::new(0), AtomicBool::new(false), Mutex::new(BTreeMap::new()));
     let work = || {
         while !is_over.load(Ordering::Relaxed) {
@@ -296,20 +239,18 @@ fn try_seeds(
             let begun = Instant::now();
             let tried = try_seed(scenario, system, *seed, &|| begun.elapsed() < limit);
             is_over.fetch_or(tried.as_ref().map_or(true, Option::is_some), Ordering::Relaxed);
-            done.lock().unwrap_or_else(std::sync::PoisonError::into_inner).insert(at, tried);
+            lock(&done).insert(at, tried);
             // Whoever does not listen any more has ended this process.
-            let _ = say(&Reply::Seed);
+            let _ = worker::reply(&Progress::None);
         }
     };
     std::thread::scope(|scope| (0..jobs.min(seeds.len())).for_each(|_| drop(scope.spawn(work))));
-    let mut all = Vec::new();
-    for result in done.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner).into_values() {
-        let tried = result.map_err(|error| error.to_string())?;
-        let is_last = tried.is_some();
-        all.push(tried);
-        if is_last {
-            break;
+    let mut run = 0;
+    for result in std::mem::take(&mut *lock(&done)).into_values() {
+        run += 1;
+        if let Some(failed) = result.map_err(|error| error.to_string())? {
+            return Ok(Tried { run, failed: Some(failed) });
         }
     }
-    Ok(all)
+    Ok(Tried { run, failed: None })
 }

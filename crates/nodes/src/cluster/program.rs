@@ -1,7 +1,7 @@
 //! A program whose processes are nodes, and what they are asked.
 
 use super::{Broken, child};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// What the nodes are asked, and how their answers are judged. The names are Maelstrom's, and so are the messages
 /// (its `doc/workloads.md`).
@@ -12,6 +12,7 @@ use serde::Deserialize;
     PartialEq,
     Eq,
     Default,
+    Serialize,
     Deserialize,
     strum::IntoStaticStr,
     strum::EnumString,

@@ -1,6 +1,5 @@
-//! Trying a program with the seeds of a trial, and what that is worth.
+//! Trying a program with the seeds of a trial.
 
-use super::{Part, Trial};
 use schism::check::CheckName;
 use schism::run::{Options, ReasonKind, Run, RunError, System, Verdict, run_while};
 use schism::scenario::Scenario;
@@ -54,43 +53,16 @@ pub struct Failed {
     pub sentence: String,
 }
 
-/// What one seed showed: why it did not pass, if it did not.
-pub type Tried = Option<Failed>;
-
-/// What the seeds of one part of a trial showed.
-#[derive(Debug, Clone)]
-pub struct Graded {
-    /// Which seeds.
-    pub part: Part,
-    /// How many seeds there are.
-    pub seeds: usize,
-    /// How many of them were run.
+/// What the seeds of one part of a trial showed. They are run in order, up to the first that fails.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Tried {
+    /// How many were run.
     pub run: usize,
-    /// Those that did not pass, in the order of the seeds.
-    pub failed: Vec<Failed>,
-    /// The points earned.
-    pub points: u32,
-    /// The points that can be.
-    pub of: u32,
+    /// The last of these, if it did not pass.
+    pub failed: Option<Failed>,
 }
 
-impl Graded {
-    /// The result of the seeds that were run: the points are for all of them or for none.
-    pub fn new(part: Part, trial: &Trial, seeds: usize, tried: Vec<Tried>) -> Graded {
-        let run = tried.len();
-        let failed: Vec<Failed> = tried.into_iter().flatten().collect();
-        let of = trial.points;
-        let points = if failed.is_empty() && run == seeds { of } else { 0 };
-        Graded { part, seeds, run, failed, points, of }
-    }
-
-    /// Whether every seed passed.
-    pub fn passed(&self) -> bool {
-        self.failed.is_empty() && self.run == self.seeds
-    }
-}
-
-/// Runs a program under one seed. `is_wanted` is asked now and then whether there is time left.
+/// Runs a program under one seed, and returns why it did not pass. `is_wanted` is asked now and then whether there is time left.
 ///
 /// # Errors
 /// When the scenario cannot be run at all.
@@ -99,7 +71,7 @@ pub fn try_seed(
     system: System,
     seed: u64,
     is_wanted: &dyn Fn() -> bool,
-) -> Result<Tried, RunError> {
+) -> Result<Option<Failed>, RunError> {
     let failed = |reason, sentence| Some(Failed { seed, reason, sentence });
     match run_while(scenario, system, seed, &Options::default(), is_wanted) {
         Ok(run) => Ok(why(&run).and_then(|(reason, sentence)| failed(reason, sentence))),

@@ -11,7 +11,7 @@ use grade::Reason;
 use schism::check::CheckName;
 use schism::rng::seeds::Seeds;
 use schism::scenario::Scenario;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use strum::VariantNames;
@@ -39,7 +39,7 @@ pub struct Course {
 }
 
 /// A step: something to build.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Step {
     /// Lower case, digits and hyphens.
@@ -54,12 +54,12 @@ pub struct Step {
     /// What it is tried with.
     pub trials: Vec<Trial>,
     /// What is said to whoever fails, by what failed.
-    #[serde(default)]
+    #[serde(default, skip_serializing)]
     pub hints: BTreeMap<String, String>,
 }
 
 /// A scenario under some seeds.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trial {
     /// Lower case, digits and hyphens.
@@ -77,9 +77,8 @@ pub struct Trial {
 }
 
 /// Which seeds of a trial.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, strum::IntoStaticStr)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
 pub enum Part {
     /// Those that everybody knows.
     Practice,
