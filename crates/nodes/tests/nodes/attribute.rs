@@ -1,12 +1,10 @@
 //! Programs in other languages under `#[schism::test]`. Those that must fail are ignored, and run from here as processes of their
 //! own.
 
-use crate::has;
 use schism::run::System;
 use schism_nodes::{Service, program, program_for};
-use std::process::{Command, Output};
+use std::process::Command;
 
-#[ignore = "needs Python, and is run by the tests below"]
 #[schism::test(scenario = "tests/nodes/two-sites.toml", seeds = 2)]
 fn one_primary() -> System {
     program("python3 ../../examples/course/solutions/primary.py")
@@ -30,30 +28,20 @@ fn not_installed() -> System {
     program("no-such-program raft.py")
 }
 
-/// Runs one of these tests as `cargo test` would.
-fn run(name: &str, variables: &[(&str, &str)]) -> Output {
+/// Runs one of the failing tests as `cargo test` would, and returns its report.
+fn complaint(name: &str, variables: &[(&str, &str)]) -> String {
     let mut process = Command::new(std::env::current_exe().unwrap());
     process.args(["--include-ignored", "--exact", &format!("attribute::{name}")]);
     for variable in ["SEED", "SEEDS", "REPLAY", "SAVE", "HTML", "SHRINK", "JOBS"] {
         process.env_remove(format!("SCHISM_{variable}"));
     }
-    process.env_remove("NEXTEST").envs(variables.iter().copied()).output().unwrap()
-}
-
-/// What one that fails says.
-fn complaint(name: &str, variables: &[(&str, &str)]) -> String {
-    let output = run(name, variables);
+    let output = process.env_remove("NEXTEST").envs(variables.iter().copied()).output().unwrap();
     assert!(!output.status.success(), "{name} passes");
     String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
-fn a_program_that_is_right_passes_and_one_that_is_not_is_shrunk_and_replayed() {
-    if !has("python3") {
-        return;
-    }
-    let right = run("one_primary", &[]);
-    assert!(right.status.success(), "{right:?}");
+fn a_failing_program_is_shrunk_and_replayed() {
     let wrong = complaint("two_primaries", &[("SCHISM_SHRINK", "8"), ("SCHISM_HTML", "1")]);
     let after = |label: &str| {
         let line = wrong.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{wrong}"));
@@ -75,8 +63,6 @@ fn a_program_that_is_right_passes_and_one_that_is_not_is_shrunk_and_replayed() {
 fn a_program_that_cannot_be_asked_is_told_why() {
     let missing = complaint("not_installed", &[]);
     assert!(missing.contains("n2: there is no program `no-such-program`"), "{missing}");
-    if has("python3") {
-        let other = complaint("an_echo_that_is_asked_for_ids", &[("SCHISM_SHRINK", "0")]);
-        assert!(other.contains("fails under seed 0 (1 of 2 tried): liveness"), "{other}");
-    }
+    let other = complaint("an_echo_that_is_asked_for_ids", &[("SCHISM_SHRINK", "0")]);
+    assert!(other.contains("fails under seed 0 (1 of 2 tried): liveness"), "{other}");
 }

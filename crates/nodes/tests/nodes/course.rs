@@ -1,7 +1,6 @@
 //! The course in `examples/course/`: its solutions pass, its wrong programs do not, and whatever else is handed in has a
-//! result with a name. Left out, with a word about it, where there is no Python.
+//! result with a name.
 
-use crate::has;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -50,6 +49,8 @@ practice = "0..2"
 held_out = 2
 "#;
 
+pub const PYTHON: (&str, &str) = ("nodes.toml", "node = \"python3 node.py\"\n");
+
 pub const ECHO: &str = r#"
 import json, sys
 for line in sys.stdin:
@@ -65,10 +66,15 @@ fn ours() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/course")
 }
 
-fn schism(course: &Path, folder: &Path, more: &[&str]) -> Output {
+/// The command that grades a folder, without a salt.
+pub fn grade(course: &Path, folder: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
-    command.args(["course", "grade"]).arg(folder).arg("--course").arg(course).args(more);
-    command.env_remove("SCHISM_COURSE_SALT").output().expect("the command is there")
+    command.args(["course", "grade"]).arg(folder).arg("--course").arg(course).env_remove("SCHISM_COURSE_SALT");
+    command
+}
+
+fn schism(course: &Path, folder: &Path, more: &[&str]) -> Output {
+    grade(course, folder).args(more).output().expect("the command is there")
 }
 
 /// The lines about trials and about students.
@@ -147,9 +153,6 @@ fn the_solutions_have_the_library_of_today() {
 
 #[test]
 fn the_first_two_steps_pass_and_their_wrong_programs_do_not() {
-    if !has("python3") {
-        return;
-    }
     let course = brief_course();
     let steps = ["--step", "primary", "--step", "elections"];
     let (trials, students) = graded(course.path(), &ours().join("solutions"), &steps);
@@ -163,16 +166,14 @@ fn the_first_two_steps_pass_and_their_wrong_programs_do_not() {
     }
 }
 
-/// `SCHISM_COURSE=1` grades all solutions and all wrong programs under all seeds, `SCHISM_COURSE=log` those of one step.
+/// Grades all solutions and all wrong programs under all seeds; with `SCHISM_COURSE=log`, only those of that step.
 #[test]
+#[ignore = "needs twenty minutes on two cores"]
 fn every_solution_has_all_points_and_every_wrong_program_has_not() {
-    let Ok(asked) = std::env::var("SCHISM_COURSE") else { return };
-    if !has("python3") {
-        return;
-    }
+    let only = std::env::var("SCHISM_COURSE").ok();
     let all = ["primary", "elections", "log", "persistence", "snapshots"];
-    let steps: Vec<&str> = all.into_iter().filter(|step| asked == "1" || asked == *step).collect();
-    assert!(!steps.is_empty(), "SCHISM_COURSE is 1, for all, or one of {all:?}");
+    let steps: Vec<&str> = all.into_iter().filter(|step| only.as_ref().is_none_or(|only| only == step)).collect();
+    assert!(!steps.is_empty(), "SCHISM_COURSE is unset, for all steps, or one of {all:?}");
     let folder = tempfile::tempdir().expect("a folder");
     let salt = folder.path().join("salt");
     std::fs::write(&salt, "a salt for tests\n").expect("a file");
@@ -197,16 +198,12 @@ fn every_solution_has_all_points_and_every_wrong_program_has_not() {
 
 #[test]
 fn whatever_is_handed_in_has_a_result_with_a_name() {
-    if !has("python3") {
-        return;
-    }
     let (course, folder) = (one_step(), tempfile::tempdir().expect("a folder"));
     let class = folder.path();
-    let python = ("nodes.toml", "node = \"python3 node.py\"\n");
-    hand_in(class, "good", &[python, ("node.py", ECHO)]);
-    hand_in(class, "crashes", &[python, ("node.py", "raise SystemExit(3)")]);
-    hand_in(class, "no-json", &[python, ("node.py", "print('hello', flush=True)\ninput()\ninput()")]);
-    hand_in(class, "floods", &[python, ("node.py", "while True: print('{\"log\":\"x\"}')")]);
+    hand_in(class, "good", &[PYTHON, ("node.py", ECHO)]);
+    hand_in(class, "crashes", &[PYTHON, ("node.py", "raise SystemExit(3)")]);
+    hand_in(class, "no-json", &[PYTHON, ("node.py", "print('hello', flush=True)\ninput()\ninput()")]);
+    hand_in(class, "floods", &[PYTHON, ("node.py", "while True: print('{\"log\":\"x\"}')")]);
     hand_in(class, "no-program", &[("nodes.toml", "node = \"no-such-program\"\n")]);
     hand_in(class, "no-step", &[("nodes.toml", "[steps]\nother = \"x\"\n")]);
     hand_in(class, "misspelt", &[("nodes.toml", "\nnoed = \"x\"\n")]);
@@ -254,16 +251,13 @@ fn whatever_is_handed_in_has_a_result_with_a_name() {
 
 #[test]
 fn a_program_that_loops_is_told_so_and_costs_one_wait() {
-    if !has("python3") {
-        return;
-    }
     let (course, class) = (one_step(), tempfile::tempdir().expect("a folder"));
-    let loops = [("nodes.toml", "node = \"python3 node.py\"\n"), ("node.py", "while True: pass")];
+    let loops = [PYTHON, ("node.py", "while True: pass")];
     hand_in(class.path(), "loops", &loops);
     let salt = course.path().join("salt");
     std::fs::write(&salt, "12345678").expect("a file");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
-    command.args(["course", "grade", "loops", "--format", "json", "--jobs", "1", "--course"]).arg(course.path());
+    let mut command = grade(course.path(), Path::new("loops"));
+    command.args(["--format", "json", "--jobs", "1"]);
     command.arg("--salt-file").arg(&salt).current_dir(class.path()).env("SCHISM_NODES_PATIENCE", "1");
     let (trials, _) = lines(&command.output().expect("the command is there"));
     let states: Vec<_> = trials.iter().map(|trial| (trial["state"].as_str(), trial["run"].as_u64())).collect();
@@ -273,19 +267,14 @@ fn a_program_that_loops_is_told_so_and_costs_one_wait() {
 /// Held-out seeds earn points of their own, and a student is not told which they were.
 #[test]
 fn held_out_seeds_are_graded_and_kept() {
-    if !has("python3") {
-        return;
-    }
     let (course, class) = (one_step(), tempfile::tempdir().expect("a folder"));
-    let python = ("nodes.toml", "node = \"python3 node.py\"\n");
     // What nobody but the teacher knows is not in a program's environment either.
     let echo = format!("import os\nassert 'SCHISM_COURSE_SALT' not in os.environ\n{ECHO}");
-    hand_in(class.path(), "good", &[python, ("node.py", &echo)]);
-    hand_in(class.path(), "bad", &[python, ("node.py", &ECHO.replace("body[\"echo\"]", "\"echo\""))]);
+    hand_in(class.path(), "good", &[PYTHON, ("node.py", &echo)]);
+    hand_in(class.path(), "bad", &[PYTHON, ("node.py", &ECHO.replace("body[\"echo\"]", "\"echo\""))]);
     let run = |more: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
-        command.args(["course", "grade", "."]).args(more).arg("--course").arg(course.path());
-        command.current_dir(class.path()).env("SCHISM_COURSE_SALT", "no student knows");
+        let mut command = grade(course.path(), Path::new("."));
+        command.args(more).current_dir(class.path()).env("SCHISM_COURSE_SALT", "no student knows");
         command.output().expect("the command is there")
     };
     let once = run(&["--format", "json"]);
@@ -306,12 +295,8 @@ fn held_out_seeds_are_graded_and_kept() {
 
 #[test]
 fn other_programs_read_the_grades() {
-    if !has("python3") {
-        return;
-    }
     let (course, class) = (one_step(), tempfile::tempdir().expect("a folder"));
-    let python = ("nodes.toml", "node = \"python3 node.py\"\n");
-    hand_in(class.path(), "good", &[python, ("node.py", ECHO)]);
+    hand_in(class.path(), "good", &[PYTHON, ("node.py", ECHO)]);
     let file = |name: &str| class.path().join(name).display().to_string();
     let (results, xml) = (file("results.json"), file("junit.xml"));
     let done = schism(course.path(), &class.path().join("good"), &["--gradescope", &results, "--junit", &xml]);

@@ -1,6 +1,6 @@
 //! What nodes may do because Maelstrom's may: speak for others, refuse a cas, ask services, and go by their own clock.
 
-use super::{BRIEF, CUT, ONE_NODE, checks, has, made, python, scenario};
+use super::{BRIEF, CUT, ONE_NODE, checks, made, python, scenario};
 use schism::check::CheckName;
 use schism::run::{Options, Run, Verdict, run};
 use schism_nodes::{Pace, Service, system};
@@ -22,9 +22,6 @@ def at_first(handler):
 
 #[test]
 fn a_message_goes_out_in_the_name_that_the_program_gives() {
-    if !has("python3") {
-        return;
-    }
     let (_folder, command) = python(&format!(
         r#"{HANDS_ON}
 store = {{}}
@@ -50,9 +47,6 @@ node.run()"#
 /// Code 22 says what the store holds, or does not: it is no refusal to serve.
 #[test]
 fn a_cas_that_is_refused_is_served() {
-    if !has("python3") {
-        return;
-    }
     let (_folder, command) = python(
         r#"
 store = {}
@@ -86,9 +80,6 @@ node.run()"#,
 /// Nodes that keep nothing themselves, and ask a service: the store is as good as that is.
 #[test]
 fn the_services_keep_what_they_promise_and_no_more() {
-    if !has("python3") {
-        return;
-    }
     let of = |service: &str| {
         let (_folder, command) = python(&format!(
             r#"
@@ -114,9 +105,6 @@ node.run()"#
 
 #[test]
 fn a_log_on_one_node_passes_and_one_on_each_does_not() {
-    if !has("python3") {
-        return;
-    }
     let of = |hands_on: &str| {
         let (_folder, command) = python(&format!(
             r#"{hands_on}
@@ -190,9 +178,6 @@ for line in sys.stdin:
 /// Takes as long as it simulates. Nothing here goes by how much was served in time.
 #[test]
 fn a_node_of_maelstrom_runs_in_real_time_and_is_judged_as_others_are() {
-    if !has("python3") {
-        return;
-    }
     let text = BRIEF.replace("duration_ms = 4000", "duration_ms = 2000").replace("operations = 120", "operations = 40");
     let of = |echo: &str| {
         let folder = tempfile::tempdir().expect("a folder");

@@ -1,5 +1,5 @@
 //! Programs in other languages as nodes: what they may do, what happens to what they do wrong, and that the machine has no
-//! say in the verdict. Each test that needs a language is left out, and says so, where it is not installed.
+//! say in the verdict. The tests need Python and Node; those that need more are ignored.
 
 mod attribute;
 mod course;
@@ -92,15 +92,6 @@ fn made(text: &str, command: &str, service: Service, seed: u64) -> Result<Run, R
     run(&scenario(text), program_for(service, command), seed, &Options::default())
 }
 
-/// Whether a language is there; if not, says that the test proves nothing.
-pub fn has(language: &str) -> bool {
-    let is_there = Command::new(language).arg("--version").output().is_ok();
-    if !is_there {
-        eprintln!("left out: there is no {language} here");
-    }
-    is_there
-}
-
 fn example(file: &str) -> String {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/nodes").join(file).display().to_string()
 }
@@ -121,9 +112,6 @@ fn checks(run: &Run) -> Vec<CheckName> {
 
 #[test]
 fn raft_in_python_passes_what_two_primaries_do_not() {
-    if !has("python3") {
-        return;
-    }
     let text = format!("{BRIEF}{CUT}");
     let of = |file: &str| made(&text, &format!("python3 '{}'", example(file)), Service::LinKv, 3).expect("it runs");
     let raft = of("python/raft.py");
@@ -139,9 +127,6 @@ fn raft_in_python_passes_what_two_primaries_do_not() {
 /// The script's reads and writes only stand for what the clients of other services ask.
 #[test]
 fn a_history_is_exported_of_the_store_alone() {
-    if !has("python3") {
-        return;
-    }
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("brief.toml"), BRIEF).expect("a file");
     let schism = |words: &[&str]| {
@@ -164,37 +149,34 @@ fn a_history_is_exported_of_the_store_alone() {
 
 #[test]
 fn raft_in_javascript_passes_too() {
-    if !has("node") {
-        return;
-    }
     let command = format!("node '{}'", example("javascript/register.mjs"));
     let run = made(ONE_NODE, &command, Service::LinKv, 3).expect("it runs");
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
 }
 
-/// `SCHISM_NODES_LANGUAGES=1` compiles the examples in Go and Java, where these are.
+/// Runs a compiler with these arguments and source files of the examples, and then the echo that it has built.
+fn assert_compiled_echo_passes(compiler: &str, arguments: &[&str], sources: [&str; 2], command: &str) {
+    let status = Command::new(compiler).args(arguments).args(sources.map(example)).status();
+    assert!(status.unwrap_or_else(|error| panic!("install `{compiler}`: {error}")).success());
+    let run = made(BRIEF, command, Service::Echo, 1).expect("it runs");
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{command}: {:?}", run.outcome.inconclusive);
+}
+
 #[test]
-fn an_echo_in_go_and_in_java_passes() {
-    if std::env::var_os("SCHISM_NODES_LANGUAGES").is_none() {
-        return;
-    }
+#[ignore = "needs Go"]
+fn an_echo_in_go_passes() {
     let folder = tempfile::tempdir().expect("a folder");
-    let out = |name: &str| folder.path().join(name).display().to_string();
-    let compile =
-        |words: &[&str]| assert!(Command::new(words[0]).args(&words[1..]).status().expect("it is there").success());
-    let mut commands = Vec::new();
-    if has("go") {
-        compile(&["go", "build", "-o", &out("echo"), &example("go/echo.go"), &example("go/node.go")]);
-        commands.push(format!("'{}'", out("echo")));
-    }
-    if has("javac") {
-        compile(&["javac", "-d", &out("java"), &example("java/Echo.java"), &example("java/Node.java")]);
-        commands.push(format!("java -cp '{}' Echo", out("java")));
-    }
-    for command in commands {
-        let run = made(BRIEF, &command, Service::Echo, 1).expect("it runs");
-        assert_eq!(run.outcome.verdict, Verdict::Pass, "{command}: {:?}", run.outcome.inconclusive);
-    }
+    let out = folder.path().join("echo").display().to_string();
+    assert_compiled_echo_passes("go", &["build", "-o", &out], ["go/echo.go", "go/node.go"], &format!("'{out}'"));
+}
+
+#[test]
+#[ignore = "needs a JDK"]
+fn an_echo_in_java_passes() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let out = folder.path().display().to_string();
+    let command = format!("java -cp '{out}' Echo");
+    assert_compiled_echo_passes("javac", &["-d", &out], ["java/Echo.java", "java/Node.java"], &command);
 }
 
 /// A store on one node, which saves what it is told, and syncs or not.
@@ -235,9 +217,6 @@ node.run()"#
 
 #[test]
 fn what_is_saved_survives_a_kill_and_what_is_synced_a_loss_of_power() {
-    if !has("python3") {
-        return;
-    }
     let fault = |name: &str| {
         format!("{ONE_NODE}\n[[faults]]\nat_ms = 1500\nfor_ms = 500\nfault = \"{name}\"\ntarget = \"n1\"\n")
     };
@@ -258,9 +237,6 @@ fn what_is_saved_survives_a_kill_and_what_is_synced_a_loss_of_power() {
 
 #[test]
 fn what_a_program_does_wrong_is_named_with_its_line() {
-    if !has("python3") {
-        return;
-    }
     let cases = [
         ("node.on('read')(lambda message: 1 / 0)\nnode.run()", "exit status 1"),
         ("node.on('read')(lambda message: 1 / 0)\nnode.run()", "ZeroDivisionError"),
@@ -302,9 +278,6 @@ fn what_a_program_does_wrong_is_named_with_its_line() {
 
 #[test]
 fn a_node_that_answers_otherwise_is_told_so_with_the_first_difference() {
-    if !has("python3") {
-        return;
-    }
     let answers = "node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo'], at=time.time_ns()))\nnode.run()";
     // However much it says before.
     let says_much = "for _ in range(17):\n    print('{\"log\": \"' + 'x' * 3_000_000 + '\"}', flush=True)\n";
@@ -374,9 +347,6 @@ fn shrinking_counter() -> String {
 
 #[test]
 fn services_that_are_no_store_are_judged_by_models_of_their_own() {
-    if !has("python3") {
-        return;
-    }
     let silent = GOSSIP.replace("node.broadcast(type='gossip', seen=seen)", "pass");
     let ids = |id: &str| {
         format!(
@@ -413,9 +383,6 @@ fn services_that_are_no_store_are_judged_by_models_of_their_own() {
 /// A replica that answers reads from its own state lags behind, which is a fault or not: it depends on what was promised.
 #[test]
 fn transactions_are_held_to_what_the_scenario_promises() {
-    if !has("python3") {
-        return;
-    }
     let of = |service, file: &str, promised: &str| {
         let command = format!("python3 '{}'", example(file));
         let text = format!("{BRIEF}{promised}{CUT}");
@@ -439,9 +406,6 @@ fn transactions_are_held_to_what_the_scenario_promises() {
 /// A clock that drifts rounds what is left of a timer, and that once came to a wait of no time, for ever.
 #[test]
 fn timers_go_off_whatever_the_clock_does() {
-    if !has("python3") {
-        return;
-    }
     let (_folder, command) = python(
         "def tick():\n    node.after(7, 'tick', tick)\nnode.on_init(tick)\n\
          node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo']))\nnode.run()",

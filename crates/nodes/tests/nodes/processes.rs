@@ -1,7 +1,8 @@
 //! The processes of a program's nodes: what becomes of them, whatever becomes of the simulator, and that how slow they are
 //! decides nothing.
 
-use super::{BRIEF, CUT, ONE_NODE, example, has, made, python};
+use super::{BRIEF, CUT, ONE_NODE, example, made, python};
+use rustix::process::{Pid, Signal, kill_process};
 use schism::check::CheckName;
 use schism::run::Verdict;
 use schism_nodes::Service;
@@ -21,6 +22,11 @@ fn processes(text: &str) -> Vec<String> {
     pids.filter(named).collect()
 }
 
+/// Sends a signal to a process, and returns whether it exists.
+pub fn signal(pid: &str, signal: Signal) -> bool {
+    kill_process(pid.parse().ok().and_then(Pid::from_raw).expect("a process id"), signal).is_ok()
+}
+
 /// Whether a condition comes true within half a minute.
 fn eventually(condition: impl Fn() -> bool) -> bool {
     let begun = Instant::now();
@@ -35,9 +41,6 @@ fn eventually(condition: impl Fn() -> bool) -> bool {
 
 #[test]
 fn a_program_that_loops_ends_the_run_without_a_verdict_and_nothing_outlives_it() {
-    if !has("python3") {
-        return;
-    }
     let (folder, command) = python("node.on('read')(lambda message: [None for _ in itertools.count()])\nnode.run()");
     let file = folder.path().join("one-node.toml");
     std::fs::write(&file, ONE_NODE).expect("a file");
@@ -96,9 +99,6 @@ node.run()";
 
 #[test]
 fn the_processes_of_a_simulator_that_is_killed_end_too() {
-    if !has("python3") {
-        return;
-    }
     let (folder, command) = python(LOOPS);
     let (mut schism, own) = looping(folder.path(), &command);
     schism.kill();
@@ -108,15 +108,12 @@ fn the_processes_of_a_simulator_that_is_killed_end_too() {
 /// The test above can fail: it is the guard that ends them.
 #[test]
 fn without_the_guard_they_would_not() {
-    if !has("python3") {
-        return;
-    }
     let (folder, command) = python(LOOPS);
     let (mut schism, own) = looping(folder.path(), &command);
     let of_this_run = |pid: &String| parent(pid) == Some(schism.0.id().to_string());
     let guards: Vec<String> = processes("schism-guard").into_iter().filter(of_this_run).collect();
     assert_eq!(guards.len(), 1, "one guard for all processes of a simulator");
-    let kill = |pid: &str| assert!(Command::new("kill").args(["-KILL", pid]).status().expect("it is there").success());
+    let kill = |pid: &str| assert!(signal(pid, Signal::KILL));
     kill(&guards[0]);
     schism.kill();
     // The guard needs some milliseconds; here is more than enough for it, were it there.
@@ -129,9 +126,6 @@ fn without_the_guard_they_would_not() {
 /// What a program has started ends with it, when it crashes too.
 #[test]
 fn a_child_of_a_program_that_crashes_ends_with_it() {
-    if !has("python3") {
-        return;
-    }
     let (folder, command) = python(&LOOPS.replace("while True:\n        pass\n", "raise RuntimeError('enough')\n"));
     let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900");
     let run = made(&short, &command, Service::LinKv, 1).expect("it runs");
@@ -154,10 +148,9 @@ fn disturb(program: &str, is_over: &AtomicBool) {
         for pid in processes(program).into_iter().filter(|pid| parent(pid) == Some(std::process::id().to_string())) {
             draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             if draw >> 62 == 0 {
-                let signal = |name: &str| drop(Command::new("kill").args([name, &pid]).stderr(Stdio::null()).status());
-                signal("-STOP");
+                signal(&pid, Signal::STOP);
                 std::thread::sleep(Duration::from_millis(draw >> 40 & 15));
-                signal("-CONT");
+                signal(&pid, Signal::CONT);
             }
         }
         std::thread::sleep(Duration::from_millis(3));
@@ -168,9 +161,6 @@ fn disturb(program: &str, is_over: &AtomicBool) {
 /// `SCHISM_NODES_PATIENCE=3600` leaves the processes more time.
 #[test]
 fn one_digest_however_slow_the_machine_is() {
-    if !has("python3") {
-        return;
-    }
     let asked = std::env::var("SCHISM_NODES_RUNS").ok().and_then(|text| text.parse::<u32>().ok());
     // A copy, so that the processes of other tests are left alone.
     let folder = tempfile::tempdir().expect("a folder");

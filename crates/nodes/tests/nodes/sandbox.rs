@@ -1,7 +1,9 @@
 //! What a program that is handed in for a course may try to get points that it has not earned, or to spoil those of others. Each
 //! attack is run twice: in the sandbox, where it must fail, and without one, where it must work, or else it would prove nothing.
 
-use crate::course::{ECHO, SECOND, graded, hand_in, lines, one_step};
+use crate::course::{ECHO, PYTHON, SECOND, grade, graded, hand_in, lines, one_step};
+use crate::processes::signal;
+use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
 use std::io::Write;
@@ -11,8 +13,6 @@ use std::process::{Command, Output, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-
-const PYTHON: (&str, &str) = ("nodes.toml", "node = \"python3 node.py\"\n");
 
 /// A salt of its own for each test: they run side by side.
 fn salt(number: u32) -> String {
@@ -39,9 +39,8 @@ impl Class {
     }
 
     fn grade(&self, what: &str, in_sandbox: bool, more: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
-        command.args(["course", "grade"]).arg(self.folder.path().join(what)).arg("--course").arg(self.course.path());
-        command.args(["--jobs", "1", "--format", "json"]).args(more).env_remove("SCHISM_COURSE_SALT");
+        let mut command = grade(self.course.path(), &self.folder.path().join(what));
+        command.args(["--jobs", "1", "--format", "json"]).args(more);
         if !in_sandbox {
             command.env("PATH", self.bare.path());
         }
@@ -87,6 +86,7 @@ raise SystemExit(f"found {found}")
 "#;
 
 #[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
 fn a_program_does_not_read_the_salt() {
     let (class, salt) = (Class::new(&[("spy", READS_THE_SALT)]), salt(1));
     let file = class.folder.path().join("salt");
@@ -103,9 +103,8 @@ fn a_program_does_not_read_the_salt() {
 fn the_salt_is_in_no_environment_and_no_open_file() {
     let (class, salt) = (Class::new(&[("spy", READS_THE_SALT)]), salt(2));
     for by_variable in [true, false] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
-        command.args(["course", "grade"]).arg(class.folder.path().join("spy")).arg("--course").arg(class.course.path());
-        command.args(["--format", "json"]).env("PATH", class.bare.path()).env_remove("SCHISM_COURSE_SALT");
+        let mut command = grade(class.course.path(), &class.folder.path().join("spy"));
+        command.args(["--format", "json"]).env("PATH", class.bare.path());
         match by_variable {
             true => command.env("SCHISM_COURSE_SALT", &salt),
             false => command.args(["--salt-file", "-"]),
@@ -156,6 +155,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
 fn nodes_do_not_share_a_store_in_a_file() {
     let class = Class::new(&[("replay", SHARES_A_STORE)]);
     let course = class.course.path();
@@ -171,6 +171,7 @@ fn nodes_do_not_share_a_store_in_a_file() {
 }
 
 #[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
 fn a_neighbours_program_is_out_of_reach() {
     let class = Class::new(&[("good", ECHO), ("linked", "")]);
     let path = |rest: &str| class.folder.path().join(rest);
@@ -207,6 +208,7 @@ if os.fork() == 0:
 }
 
 #[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
 fn results_stay_as_they_were_written() {
     let class = Class::new(&[]);
     let results = class.folder.path().join("results.json");
@@ -256,6 +258,7 @@ if os.getppid() > 1:
 "#;
 
 #[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
 fn whoever_hangs_floods_or_kills_costs_nobody_else_a_grade() {
     let kills = KILLS.to_owned() + ECHO;
     let class = Class::new(&[("floods", FLOODS), ("good", ECHO), ("hangs", HANGS), ("kills", &kills)]);
@@ -272,7 +275,7 @@ fn whoever_hangs_floods_or_kills_costs_nobody_else_a_grade() {
     let left = fs::read_to_string(class.folder.path().join("hangs/left")).unwrap();
     assert!(!left.is_empty());
     for process in left.lines() {
-        assert!(Command::new("kill").args(["-9", process]).status().unwrap().success(), "{process} was waited for");
+        assert!(signal(process, Signal::KILL), "{process} was waited for");
     }
 }
 
@@ -310,6 +313,7 @@ if os.uname().machine == "x86_64":
 "#;
 
 #[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
 fn a_process_in_a_cell_is_alone() {
     let class = Class::new(&[("looks", &(LOOKS_AROUND.to_owned() + ECHO))]);
     let (trials, _) = graded(class.course.path(), class.folder.path(), &[]);
@@ -318,6 +322,7 @@ fn a_process_in_a_cell_is_alone() {
 
 /// Whoever grades may have a file open, and name the salt by it.
 #[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
 fn a_program_gets_its_three_streams_and_no_other_descriptor() {
     let looks = "import os\ntry:\n    os.fstat(3)\n    raise SystemExit('it got another')\nexcept OSError:\n    pass\n";
     let class = Class::new(&[("looks", &(looks.to_owned() + ECHO))]);
@@ -339,6 +344,9 @@ fn a_program_gets_its_three_streams_and_no_other_descriptor() {
         let (trials, _) = lines(&command.output().unwrap());
         let is_held_out = |trial: &&Value| trial["part"] == "held_out";
         assert!(trials.iter().filter(is_held_out).count() > 0, "{trials:?}");
-        assert!(trials.iter().all(|trial| trial["state"] == "passed"), "{line}: {trials:?}");
+        assert!(
+            trials.iter().all(|trial| trial["state"] == "passed" && trial["sandboxed"] == in_sandbox),
+            "{line}: {trials:?}"
+        );
     }
 }
