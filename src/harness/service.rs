@@ -123,6 +123,7 @@ impl Object for KeyValue {
 
 /// One attempt of an operation.
 #[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
 pub struct Call<'a, Op> {
     /// The name of the node to ask, as [`Host::connect`] takes it.
     pub node: &'a str,

@@ -31,6 +31,7 @@ pub struct Place {
 
 /// How runs are kept apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub enum Isolation {
     /// A process for each run: for code that calls `tokio::spawn`, or keeps anything in statics.
     #[default]

@@ -162,7 +162,7 @@ impl<S: Service> Stage<S> {
             let mut part = pin!(part);
             let caught = poll_fn(|context| match panics::catch(|| part.as_mut().poll(context)) {
                 Ok(poll) => poll.map(Ok),
-                Err(said) => Poll::Ready(Err(said)),
+                Err(panics::Caught(said)) => Poll::Ready(Err(said)),
             });
             match caught.await {
                 // Nobody may wait for it.

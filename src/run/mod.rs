@@ -32,7 +32,7 @@ pub use compare::{Comparison, Difference, compare, compare_while};
 pub use outcome::{Availability, Counters, Liveness, Outage, Outcome, Run, Served, Verdict};
 pub use plan::{Plan, deployment, plan};
 pub use subject::{Judge, Judged, Options, Subject};
-pub use system::System;
+pub use system::{System, SystemError};
 pub use vacuity::{Reason, ReasonKind};
 
 pub use crate::sim::Simulator;
@@ -44,6 +44,7 @@ use std::rc::Rc;
 
 /// Why a run has no outcome: an error of the harness or of the scenario, never of the system under test.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RunError {
     /// The simulation could not be carried out.
     #[error(transparent)]

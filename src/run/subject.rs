@@ -33,6 +33,7 @@ pub struct Judged {
 
 /// What the checks of a run may cost.
 #[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
 pub struct Options {
     /// Budget of the linearizability search, where zones do not apply.
     pub budget: Budget,

@@ -31,8 +31,8 @@ pub struct Record {
 pub struct Program {
     /// Whether a run is a function of its seed. Not so where the program goes by its own clock.
     pub repeats: bool,
-    /// Starts it once: otherwise every run would only show that all nodes crash. The error is a sentence.
-    pub starts: &'static (dyn Fn() -> Result<(), String> + Sync),
+    /// Starts it once: otherwise every run would only show that all nodes crash.
+    pub starts: &'static (dyn Fn() -> Result<(), SystemError> + Sync),
 }
 
 /// A fresh cluster, and what judges its history if it is not a key-value store.
@@ -102,7 +102,7 @@ struct Registered {
 }
 
 /// The system that a name with a command line in it stands for; `None`: it is no such name.
-pub type ByCommand = fn(&str) -> Option<Result<System, String>>;
+pub type ByCommand = fn(&str) -> Option<Result<System, SystemError>>;
 
 static REGISTERED: RwLock<Registered> = RwLock::new(Registered { systems: Vec::new(), by_command: None });
 
@@ -145,10 +145,10 @@ impl System {
     /// programs here, and from nobody else. [`str::parse`] knows no programs.
     ///
     /// # Errors
-    /// When there is no such system, in a sentence.
-    pub fn named(name: &str) -> Result<System, String> {
+    /// If there is no such system, or the command line is invalid.
+    pub fn named(name: &str) -> Result<System, SystemError> {
         let program = registered(|registered| registered.by_command).and_then(|by_command| by_command(name));
-        program.unwrap_or_else(|| name.parse().map_err(|error: UnknownSystem| error.to_string()))
+        program.unwrap_or_else(|| name.parse())
     }
 
     /// The name on the command line and in files.
@@ -223,16 +223,26 @@ impl<'de> Deserialize<'de> for System {
     }
 }
 
-/// A name that is no system's.
+/// The reason why a system cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown system `{0}`; the systems are {names}", names = System::names().join(", "))]
-pub struct UnknownSystem(pub String);
+#[non_exhaustive]
+pub enum SystemError {
+    /// No system has this name.
+    #[error("unknown system `{0}`; the systems are {names}", names = System::names().join(", "))]
+    Unknown(String),
+    /// The name is that of a program, but its service or command line is invalid for this reason.
+    #[error("{0}")]
+    InvalidProgram(String),
+    /// The program does not start, for this reason.
+    #[error("{0}")]
+    DoesNotStart(String),
+}
 
 impl FromStr for System {
-    type Err = UnknownSystem;
+    type Err = SystemError;
 
-    fn from_str(name: &str) -> Result<System, UnknownSystem> {
+    fn from_str(name: &str) -> Result<System, SystemError> {
         let known = System::all().into_iter().find(|system| system.name() == name);
-        known.ok_or_else(|| UnknownSystem(name.to_owned()))
+        known.ok_or_else(|| SystemError::Unknown(name.to_owned()))
     }
 }

@@ -266,7 +266,7 @@ fn recorded_system(name: &str) -> Result<System, Failure> {
 /// When it does not start.
 pub fn ready(system: System) -> Result<System, Failure> {
     match system.program() {
-        Some(program) => (program.starts)().map(|()| system).map_err(Failure::Usage),
+        Some(program) => (program.starts)().map(|()| system).map_err(|why| Failure::Usage(why.to_string())),
         None => Ok(system),
     }
 }
@@ -274,7 +274,7 @@ pub fn ready(system: System) -> Result<System, Failure> {
 /// The program that a scenario is about, as a system.
 fn program_of(scenario: &Scenario) -> Result<Option<System>, Failure> {
     let Some(SubjectProgram { nodes, service }) = &scenario.subject else { return Ok(None) };
-    let wrong = |why: String| Failure::input(format!("[subject] of {}: {why}", scenario.name));
+    let wrong = |why| Failure::input(format!("[subject] of {}: {why}", scenario.name));
     System::named(&format!("nodes/{service}:{nodes}")).map(Some).map_err(wrong)
 }
 
@@ -297,7 +297,7 @@ impl Jobs {
 /// Reads the name of a system, and says what there is if there is no such system. Whoever gives arguments may start programs.
 fn parse_system(text: &str) -> Result<System, String> {
     System::named(text).map_err(|error| match text.contains(':') {
-        true => error,
+        true => error.to_string(),
         false => unknown("system", text, System::names()) + elsewhere::SYSTEMS,
     })
 }

@@ -28,7 +28,7 @@ pub mod system;
 
 pub use cluster::program::{Pace, Service};
 
-use schism::run::System;
+use schism::run::{System, SystemError};
 use std::process::ExitCode;
 use system::NoProgram;
 
@@ -52,7 +52,7 @@ pub fn program_for(service: Service, command: &str) -> System {
 pub fn register() {
     System::register_programs(|name| match system::named(name) {
         Err(NoProgram::NotOne) => None,
-        named => Some(named.map_err(|error| error.to_string())),
+        named => Some(named.map_err(|error| SystemError::InvalidProgram(error.to_string()))),
     });
 }
 

@@ -1,6 +1,7 @@
 //! A program whose processes are nodes, and what they are asked.
 
 use super::{Broken, child};
+use schism::run::SystemError;
 use serde::{Deserialize, Serialize};
 
 /// What the nodes are asked, and how their answers are judged. The names are Maelstrom's, and so are the messages
@@ -89,8 +90,8 @@ const FIRST: [&str; 2] = [
 
 impl Program {
     /// Whether a process of it can be started on this machine, and does not end at once.
-    pub fn starts(&self) -> Result<(), String> {
+    pub fn starts(&self) -> Result<(), SystemError> {
         let event = FIRST[usize::from(self.pace == Pace::RealTime)];
-        child::starts(&self.words, &format!("{event}\n")).map_err(|Broken(why)| why)
+        child::starts(&self.words, &format!("{event}\n")).map_err(|Broken(why)| SystemError::DoesNotStart(why))
     }
 }

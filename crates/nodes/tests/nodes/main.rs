@@ -429,5 +429,5 @@ fn only_who_may_start_programs_can_name_one() {
     assert!(name.parse::<System>().is_err());
     assert_eq!(System::named(name).map(System::name), Ok(name));
     assert_eq!(System::named("raft"), Ok(System::RAFT));
-    assert!(System::named("nodes/lists:x").unwrap_err().contains("the services are lin-kv"));
+    assert!(System::named("nodes/lists:x").unwrap_err().to_string().contains("the services are lin-kv"));
 }

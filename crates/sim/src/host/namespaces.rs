@@ -32,15 +32,26 @@ pub fn mounting(program: &Path) -> Command {
     command
 }
 
-/// Whether [`mounting`] works here.
+/// The reason why [`mounting`] does not work on this machine.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MountError {
+    /// `unshare` could not be started.
+    #[error("there is no command `unshare` (Debian's package util-linux): {0}")]
+    NoUnshare(#[from] std::io::Error),
+    /// `unshare` failed with this message.
+    #[error("{}; {IN_A_CONTAINER}", restricted(.0))]
+    Restricted(String),
+}
+
+/// Checks that [`mounting`] works here.
 ///
 /// # Errors
-/// What is missing, and the cure.
-pub fn may_mount() -> Result<(), String> {
-    let done = mounting(Path::new("true")).output();
-    let done = done.map_err(|error| format!("there is no command `unshare` (Debian's package util-linux): {error}"))?;
-    let complaint = String::from_utf8_lossy(&done.stderr);
-    if done.status.success() { Ok(()) } else { Err(format!("{}; {IN_A_CONTAINER}", restricted(complaint.trim()))) }
+/// If it does not; the message has the remedy.
+pub fn may_mount() -> Result<(), MountError> {
+    let done = mounting(Path::new("true")).output()?;
+    let complaint = String::from_utf8_lossy(&done.stderr).trim().to_owned();
+    if done.status.success() { Ok(()) } else { Err(MountError::Restricted(complaint)) }
 }
 
 /// What to say when `unshare` complains.

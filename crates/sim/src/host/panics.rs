@@ -12,11 +12,16 @@ thread_local! {
     static SAID: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// Calls `f`. A panic in it is kept off the screen and returned as `place: message`.
+/// A panic that was caught, as `place: message`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Caught(pub String);
+
+/// Calls `f`. A panic in it is kept off the screen and returned.
 ///
 /// # Errors
 /// When `f` panics. Whatever it had borrowed may be half changed.
-pub fn catch<T>(f: impl FnOnce() -> T) -> Result<T, String> {
+pub fn catch<T>(f: impl FnOnce() -> T) -> Result<T, Caught> {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let before = std::panic::take_hook();
@@ -28,19 +33,19 @@ pub fn catch<T>(f: impl FnOnce() -> T) -> Result<T, String> {
     let outside = INSIDE.replace(true);
     let result = catch_unwind(AssertUnwindSafe(f));
     INSIDE.set(outside);
-    result.map_err(|_| SAID.take())
+    result.map_err(|_| Caught(SAID.take()))
 }
 
 /// As [`catch`], but a panic counts as well that something in `f` caught, as tokio does with those of its tasks.
 ///
 /// # Errors
 /// As [`catch`].
-pub fn watch<T>(f: impl FnOnce() -> T) -> Result<T, String> {
+pub(crate) fn watch<T>(f: impl FnOnce() -> T) -> Result<T, Caught> {
     SAID.take();
     let result = catch(f)?;
     match SAID.take() {
         said if said.is_empty() => Ok(result),
-        said => Err(said),
+        said => Err(Caught(said)),
     }
 }
 
@@ -54,7 +59,7 @@ fn say(panic: String) {
 }
 
 /// A panic's place and message, in one line that is the same on every machine.
-pub fn describe(info: &PanicHookInfo<'_>) -> String {
+fn describe(info: &PanicHookInfo<'_>) -> String {
     let text = info.payload_as_str().unwrap_or("without a message").replace('\n', " ");
     info.location().map_or(text.clone(), |at| format!("{}:{}: {text}", portable(at.file()), at.line()))
 }
@@ -74,9 +79,9 @@ mod tests {
     #[test]
     fn a_panic_comes_back_as_its_message() {
         assert_eq!(catch(|| 7), Ok(7));
-        let said = catch(|| panic!("sixty is\ntoo much")).unwrap_err();
+        let said = catch(|| panic!("sixty is\ntoo much")).unwrap_err().0;
         assert!(said.starts_with(file!()) && said.ends_with(": sixty is too much"), "{said}");
-        assert!(catch(|| Vec::<u8>::new()[1]).unwrap_err().contains("index out of bounds"));
+        assert!(catch(|| Vec::<u8>::new()[1]).unwrap_err().0.contains("index out of bounds"));
     }
 
     #[test]

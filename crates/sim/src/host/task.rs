@@ -160,7 +160,7 @@ impl<T> Future for Gated<T> {
         };
         if !fabric.is_node(id) {
             step();
-        } else if let Err(said) = panics::catch(step) {
+        } else if let Err(panics::Caught(said)) = panics::catch(step) {
             fabric.panicked(id, said);
         }
         result.map_or(Poll::Pending, Poll::Ready)

@@ -95,7 +95,7 @@ impl<'a> Apart<'a> {
         task::inside(host, || {
             if !fabric.is_node(host.id()) {
                 own.run_for(tick);
-            } else if let Err(said) = panics::watch(|| own.run_for(tick)) {
+            } else if let Err(panics::Caught(said)) = panics::watch(|| own.run_for(tick)) {
                 fabric.panicked(host.id(), said);
             }
         });

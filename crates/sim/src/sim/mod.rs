@@ -80,6 +80,7 @@ pub struct Evidence {
 
 /// A simulation that could not be carried out.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum SimulationError {
     /// The crate was built without `--cfg tokio_unstable`, and nothing stands in for libc.
     #[error(
