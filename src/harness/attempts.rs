@@ -1,5 +1,6 @@
 //! The operations of a run's clients, and how each attempt ended.
 
+use crate::check::seconds;
 use crate::history::{History, Operation};
 use crate::host::lock;
 use crate::systems::Attempt;
@@ -108,10 +109,6 @@ pub(super) fn table(history: &History, attempts: &Attempts, named: &[u32], until
         .iter()
         .map(|[who, asked, told, when]| format!("{who:first$}  {asked:second$}  {told:third$}  {when}"))
         .collect()
-}
-
-fn seconds(ns: u64) -> String {
-    format!("{:.3} s", ns as f64 / 1e9)
 }
 
 /// A long text without its middle: of a list, the end tells most.

@@ -1,7 +1,8 @@
 //! Why a test fails, as data; `story.rs` puts it into words.
 
+use super::runner::Ran;
 use crate::run::vacuity::tally::Shortfall;
-use crate::shrink::{Failed, Shrunk};
+use crate::shrink::Shrunk;
 use std::path::PathBuf;
 
 /// Why a test fails.
@@ -17,18 +18,12 @@ pub(super) enum Failure {
 /// A run that broke something.
 pub(super) struct Broken {
     pub origin: Origin,
-    /// What failed, strongest first.
-    pub failed: Vec<Failed>,
-    /// The operations that the first failure rests on, in a table, and the attempts of those that took several; of the shrunk
-    /// run, if there is one.
-    pub table: Vec<String>,
-    pub attempts: Vec<String>,
+    /// The run. Its `table` and `attempts` are those of the shrunk run, if there is one.
+    pub ran: Ran,
     /// The same, shrunk.
     pub smaller: Option<Smaller>,
     /// Where it was kept among the regressions, if that was asked for.
     pub saved: Option<Result<PathBuf, String>>,
-    /// Its page, if one was asked for.
-    pub page: Option<PathBuf>,
 }
 
 /// What was run.

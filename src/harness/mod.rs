@@ -24,7 +24,7 @@
 //! * `cluster`: the service as the simulator sees it.
 //! * `settings`: the arguments of the attribute, and environment variables.
 //! * `failure`: why a test fails.
-//! * `story`: what a failing test prints.
+//! * `story`: what a failing test prints. `rerun`: the command that runs it again.
 //! * `progress`: how far a test is, for somebody who waits.
 //! * `runner`: one run, on a thread of its own or in a process of its own.
 //! * `prints`: what nodes print and log while one seed is replayed.
@@ -41,6 +41,7 @@ mod play;
 pub mod prelude;
 mod prints;
 mod progress;
+mod rerun;
 mod runner;
 mod runs;
 mod script;

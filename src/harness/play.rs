@@ -37,22 +37,9 @@ pub(super) fn site_of(nodes: u16, test: &str) -> Result<Scenario, String> {
 
 /// The same world, in which nothing happens by itself.
 pub(super) fn quiet(scenario: Scenario) -> Scenario {
-    let Scenario { version, name, title, story, sites, latency, timing, messages, .. } = scenario;
-    let Scenario { snapshot_entries, kept_entries, disk_bytes, .. } = scenario;
     Scenario {
-        version,
-        name,
-        title,
-        story,
         sim: None,
-        sites,
-        latency,
-        timing,
         names: Default::default(),
-        messages,
-        snapshot_entries,
-        kept_entries,
-        disk_bytes,
         workload: Load { operations: 0, ..Load::default() },
         faults: Vec::new(),
         nemesis: None,
@@ -61,6 +48,7 @@ pub(super) fn quiet(scenario: Scenario) -> Scenario {
         subject: None,
         expect: Default::default(),
         explicit: None,
+        ..scenario
     }
 }
 

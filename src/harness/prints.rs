@@ -4,6 +4,7 @@
 //! wrote it), and so are the events of `tracing`: a subscriber for the run's thread writes them to standard error. The
 //! service may install a subscriber of its own; on that thread this one takes precedence.
 
+use crate::check::seconds;
 use crate::host::echo;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
@@ -21,11 +22,12 @@ pub(super) fn log() -> tracing::subscriber::DefaultGuard {
     tracing::subscriber::set_default(tracing_subscriber::registry().with(filter).with(lines))
 }
 
-/// The lines that a process with marks printed, each with its host and the time.
-pub(super) fn lines(stdout: &str, stderr: &str) -> Vec<String> {
-    let shown = |(mark, line): (echo::Mark, String)| match mark.host.as_str() {
-        "" => line,
-        host => format!("[{host} {:.3} s] {line}", mark.t_ns as f64 / 1e9),
-    };
-    echo::read(stdout, stderr).into_iter().map(shown).collect()
+/// Shows the lines that a process with marks printed, each with its host and the time.
+pub(super) fn show(stdout: &str, stderr: &str) {
+    for (mark, line) in echo::read(stdout, stderr) {
+        match mark.host.as_str() {
+            "" => eprintln!("{line}"),
+            host => eprintln!("[{host} {}] {line}", seconds(mark.t_ns)),
+        }
+    }
 }

@@ -9,7 +9,7 @@ use super::attempts::{self, Attempts};
 use super::cluster::Fresh;
 use super::progress::Progress;
 use super::settings::{HTML, Isolation, REPLAY, Settings};
-use super::{prints, story};
+use super::{prints, rerun};
 use crate::host::namespaces::{may_mount, mounting};
 use crate::host::{echo, folder, lock, machine, panics};
 use crate::report::page::page;
@@ -75,33 +75,22 @@ pub(super) struct Ran {
 
 impl Ran {
     fn of(run: Run, attempts: &Attempts, wish: Wish) -> Ran {
-        let (verdict, digest) = (run.outcome.verdict, run.outcome.digest);
-        let reasons = if verdict == Verdict::Violation { Vec::new() } else { run.reasons.clone() };
         let shown = run.outcome.violations.first().map(|violation| &violation.certificate);
         let named = shown.map_or(&[][..], |certificate| &certificate.operations);
         let until_ns = shown.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
-        let table = attempts::table(&run.history, attempts, named, until_ns);
-        let attempts = attempts::lines(&run.history, attempts, named);
-        let trace = wish.trace.then(|| recording::encode(&run.trace, ""));
-        let situations = run.outcome.situations.clone();
+        let ran = Ran {
+            reasons: if shown.is_some() { Vec::new() } else { run.reasons.clone() },
+            situations: run.outcome.situations.clone(),
+            table: attempts::table(&run.history, attempts, named, until_ns),
+            attempts: attempts::lines(&run.history, attempts, named),
+            trace: wish.trace.then(|| recording::encode(&run.trace, "")),
+            digest: Some(run.outcome.digest),
+            threads: machine::threads(),
+            on_files: folder::found().threads,
+            ..Ran::default()
+        };
         let Trial { failed, at_ns, simulated_ms, explicit, .. } = Trial::of(run);
-        let (digest, explicit) = (Some(digest), explicit.map(|explicit| explicit.to_toml()));
-        let (threads, on_files) = (machine::threads(), folder::found().threads);
-        Ran {
-            failed,
-            at_ns,
-            reasons,
-            situations,
-            table,
-            attempts,
-            trace,
-            simulated_ms,
-            digest,
-            threads,
-            on_files,
-            explicit,
-            page: None,
-        }
+        Ran { failed, at_ns, simulated_ms, explicit: explicit.map(|explicit| explicit.to_toml()), ..ran }
     }
 
     /// A run that did not end.
@@ -253,7 +242,7 @@ impl Runner {
     /// Writes the page of a run; none if it cannot be written.
     fn show(&self, run: &Run) -> Option<PathBuf> {
         let path = self.folder.join(format!("{}-{}.html", self.settings.place.function, run.outcome.seed));
-        let again = story::command(&self.settings, SEED, &run.outcome.seed.to_string());
+        let again = rerun::command(&self.settings, SEED, &run.outcome.seed.to_string());
         let page = page(std::slice::from_ref(run), None, &again);
         recording::save_page(&page, &path).is_ok().then_some(path)
     }
@@ -288,7 +277,7 @@ impl Runner {
         let reply = path.with_extension(REPLY);
         let stdout = worker.wait(|| reply.exists());
         let (status, tail) = worker.kill();
-        story::printed(&prints::lines(&stdout, &lock(&stderr)));
+        prints::show(&stdout, &lock(&stderr));
         match std::fs::read(reply) {
             Ok(json) => {
                 serde_json::from_slice(&json).map_err(|error| format!("a child's answer is broken: {error}"))?

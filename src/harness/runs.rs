@@ -69,7 +69,7 @@ impl Runs {
                 let count = (index * jobs + at + 1) as u64;
                 if !ran.failed.is_empty() {
                     let origin = Origin::Seed { seed: *seed, count, seeds: seeds.count() };
-                    return Err(Failure::Broken(Box::new(self.broken(origin, &ran, jobs))));
+                    return Err(Failure::Broken(Box::new(self.broken(origin, *seed, ran, jobs))));
                 }
                 tally.add(*seed, &ran.reasons);
                 worth.add(&ran.situations);
@@ -138,12 +138,11 @@ impl Runs {
         let scenario = scenario::load(&file.display().to_string()).map_err(|error| Failure::Harness(error.plain()))?;
         let origin = origin(file.to_owned());
         let wish = Wish { echo: matches!(origin, Origin::Replay(_)), ..Wish::default() };
-        let Ran { failed, table, attempts, page, .. } =
-            self.runner.run(Case::Explicit(&scenario), wish).map_err(Failure::Harness)?;
-        if failed.is_empty() {
+        let ran = self.runner.run(Case::Explicit(&scenario), wish).map_err(Failure::Harness)?;
+        if ran.failed.is_empty() {
             return Ok(());
         }
-        Err(Failure::Broken(Box::new(Broken { origin, failed, table, attempts, smaller: None, saved: None, page })))
+        Err(Failure::Broken(Box::new(Broken { origin, ran, smaller: None, saved: None })))
     }
 
     /// The files kept for this test, in order of their names.
@@ -161,33 +160,32 @@ impl Runs {
     }
 
     /// Shrinks a failing run, writes it down, and says what there is to say.
-    fn broken(&self, origin: Origin, ran: &Ran, jobs: usize) -> Broken {
-        let Origin::Seed { seed, .. } = origin else { unreachable!("only seeds are shrunk here") };
-        let failed = ran.failed.clone();
+    fn broken(&self, origin: Origin, seed: u64, mut ran: Ran, jobs: usize) -> Broken {
         if self.settings().is_code {
-            let (table, attempts, page) = (ran.table.clone(), ran.attempts.clone(), ran.page.clone());
-            return Broken { origin, failed, table, attempts, smaller: None, saved: None, page };
+            return Broken { origin, ran, smaller: None, saved: None };
         }
         let recorded = match &ran.explicit {
             Some(text) => Scenario::parse("the run's own record", text).expect("a run writes what it can read"),
             None => self.runner.scenario.materialised(&self.settings().name(), seed),
         };
         // A run that hangs takes a minute, and shrinking makes hundreds.
-        let budget =
-            if failed[0].check == HANG { 0 } else { shrink_ms(ran.simulated_ms).expect("it was read before any run") };
+        let budget = if ran.failed[0].check == HANG {
+            0
+        } else {
+            shrink_ms(ran.simulated_ms).expect("it was read before any run")
+        };
         let stem = format!("{}-{seed}", self.settings().place.function);
         // Named after the scenario, so that the next test finds it.
         let file = with_digest(&format!("{stem}-shrunk"), &self.runner.scenario.to_toml());
         let file = self.runner.folder.join(file);
         let limits = Limits { jobs, simulated_ms: budget };
-        let shrunk = (budget > 0).then(|| self.shrunk(&recorded, &failed[0].check, &file, &limits)).flatten();
-        let (mut table, mut attempts) = (ran.table.clone(), ran.attempts.clone());
+        let shrunk = (budget > 0).then(|| self.shrunk(&recorded, &ran.failed[0].check, &file, &limits)).flatten();
         let (smaller, kept) = match shrunk {
             Some((shrunk, is_old)) => {
                 let text = shrunk.scenario.to_toml();
                 // Its own operations, which shrinking had no use for.
                 if let Ok(small) = self.runner.run(Case::Explicit(&shrunk.scenario), Wish::default()) {
-                    (table, attempts) = (small.table, small.attempts);
+                    (ran.table, ran.attempts) = (small.table, small.attempts);
                 }
                 (Some(Smaller { file: file.clone(), shrunk, is_old, budget_s: budget / 1000 }), (file, text))
             }
@@ -201,7 +199,7 @@ impl Runs {
         let written = write_whole(&kept.0, &kept.1);
         let smaller = smaller.filter(|_| written.is_ok());
         let saved = self.save(&kept.0, &kept.1);
-        Broken { origin, failed, table, attempts, smaller, saved, page: ran.page.clone() }
+        Broken { origin, ran, smaller, saved }
     }
 
     /// A smaller run that fails like the recorded one, and whether it was in the file already. A budget that is given is

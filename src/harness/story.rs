@@ -3,6 +3,7 @@
 //! At most [`LINES`] lines, the commands last: people read a failing test in a log, in a hurry.
 
 use super::failure::{Broken, Failure, Origin, Smaller};
+use super::rerun::command;
 use super::settings::{REPLAY, SAVE, SHRINK, Settings};
 use crate::rng::seeds::SEED;
 use crate::run::vacuity::tally::Shortfall;
@@ -32,11 +33,6 @@ pub(super) fn fail(test: &Settings, failure: &Failure) {
 /// Says something about a test that passes.
 pub(super) fn note(test: &Settings, text: &str) {
     eprintln!("{} passes, but {text}", test.name_in_binary());
-}
-
-/// Shows what a run printed.
-pub(super) fn printed(lines: &[String]) {
-    lines.iter().for_each(|line| eprintln!("{line}"));
 }
 
 fn lines(test: &Settings, failure: &Failure) -> Vec<String> {
@@ -71,7 +67,7 @@ fn lines(test: &Settings, failure: &Failure) -> Vec<String> {
 }
 
 fn broken(test: &Settings, broken: &Broken) -> Vec<String> {
-    let (name, failed) = (test.name_in_binary(), names(&broken.failed));
+    let (name, failed) = (test.name_in_binary(), names(&broken.ran.failed));
     let mut lines = vec![match &broken.origin {
         Origin::Seed { seed, count, seeds } => {
             format!("{name} fails under seed {seed} ({count} of {seeds} tried): {failed}")
@@ -81,7 +77,7 @@ fn broken(test: &Settings, broken: &Broken) -> Vec<String> {
     }];
     let small = broken.smaller.as_ref().map(|smaller| &smaller.shrunk);
     if small.is_none_or(|shrunk| shrunk.sentence.as_ref().is_none_or(String::is_empty)) {
-        lines.extend(broken.failed.first().iter().flat_map(|failed| text(&failed.sentence, EVIDENCE, 2)));
+        lines.extend(broken.ran.failed.first().iter().flat_map(|failed| text(&failed.sentence, EVIDENCE, 2)));
     }
     if let Some(shrunk) = small {
         let (before, after) = (&shrunk.before, &shrunk.after);
@@ -102,11 +98,11 @@ fn broken(test: &Settings, broken: &Broken) -> Vec<String> {
         // The evidence of the small run: that of the large one is buried in operations that do not matter.
         lines.extend(shrunk.sentence.iter().flat_map(|sentence| text(sentence, EVIDENCE, 2)));
     }
-    lines.extend(broken.table.iter().cloned());
-    let attempts = broken.attempts.iter().take(ATTEMPTS.0);
+    lines.extend(broken.ran.table.iter().cloned());
+    let attempts = broken.ran.attempts.iter().take(ATTEMPTS.0);
     lines.extend(attempts.flat_map(|attempts| text(attempts, ATTEMPTS.1, 2)));
     if let Some(shrunk) = small {
-        let shown = (LINES - 4 - usize::from(broken.page.is_some())).saturating_sub(lines.len()).max(1);
+        let shown = (LINES - 4 - usize::from(broken.ran.page.is_some())).saturating_sub(lines.len()).max(1);
         // A part without which the run fails as well explains nothing.
         let needed: Vec<_> = shrunk.necessity.iter().filter(|left| left.needed).collect();
         for left in needed.iter().take(shown) {
@@ -126,7 +122,7 @@ fn broken(test: &Settings, broken: &Broken) -> Vec<String> {
     if let Some(Smaller { file, .. }) = &broken.smaller {
         lines.push(format!("smaller: {}", command(test, REPLAY, &shown(test, file))));
     }
-    lines.extend(broken.page.iter().map(|page| format!("page:    {}", shown(test, page))));
+    lines.extend(broken.ran.page.iter().map(|page| format!("page:    {}", shown(test, page))));
     match &broken.saved {
         Some(Ok(file)) => lines.push(format!("kept:    {}", shown(test, file))),
         Some(Err(why)) => lines.push(format!("not kept: {why}")),
@@ -160,56 +156,4 @@ fn text(text: &str, most: usize, indent: usize) -> Vec<String> {
 /// A path as the test itself understands it: its working folder is the package's.
 fn shown(test: &Settings, path: &Path) -> String {
     path.strip_prefix(test.place.folder).unwrap_or(path).display().to_string()
-}
-
-/// The command that runs this test alone with a variable set, as it can be pasted.
-pub(super) fn command(test: &Settings, variable: &str, value: &str) -> String {
-    let (package, name) = (test.place.package, test.name_in_binary());
-    let target = format!("{}{}", target(test), features(test));
-    // An ignored test must be requested explicitly.
-    let is_ignored = std::env::args().any(|word| word == "--ignored" || word == "--include-ignored");
-    let run = match (std::env::var_os("NEXTEST").is_some(), is_ignored) {
-        (true, false) => format!("cargo nextest run -p {package} {target} -E 'test(={name})'"),
-        (true, true) => format!("cargo nextest run -p {package} {target} --run-ignored all -E 'test(={name})'"),
-        (false, false) => format!("cargo test -p {package} {target} -- --exact {name}"),
-        (false, true) => format!("cargo test -p {package} {target} -- --include-ignored --exact {name}"),
-    };
-    if cfg!(windows) { format!("$env:{variable}='{value}'; {run}") } else { format!("{variable}={value} {run}") }
-}
-
-/// The cargo flag that names the test's executable.
-fn target(test: &Settings) -> String {
-    let name = test.place.module.split("::").next().unwrap_or_default();
-    let parts: Vec<&str> = test.place.file.split(['/', '\\']).collect();
-    let below = |folder: &str| {
-        let at = parts.iter().rposition(|part| *part == folder)?;
-        parts.get(at + 1).map(|part| part.trim_end_matches(".rs").to_owned())
-    };
-    // Only the file's own name distinguishes hyphens from underscores, where it is the target's.
-    let is_crate = |stem: &String| stem.replace('-', "_") == name;
-    match below("tests").filter(is_crate) {
-        Some(stem) => format!("--test {stem}"),
-        None if below("tests").is_some() => format!("--test {name}"),
-        None if test.place.package.replace('-', "_") == name && !test.place.file.ends_with("main.rs") => {
-            "--lib".to_owned()
-        }
-        None => format!("--bin {name}"),
-    }
-}
-
-/// The features without which cargo does not build the test, as a flag after another one: ` --features simulation`.
-fn features(test: &Settings) -> String {
-    let manifest = std::fs::read_to_string(Path::new(test.place.folder).join("Cargo.toml")).unwrap_or_default();
-    let manifest: toml::Table = manifest.parse().unwrap_or_default();
-    let tests = manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten();
-    let own = test.place.module.split("::").next().unwrap_or_default();
-    let is_own = |entry: &&toml::Value| {
-        entry.get("name").and_then(toml::Value::as_str).is_some_and(|name| name.replace('-', "_") == own)
-    };
-    let required = tests.filter(is_own).filter_map(|entry| entry.get("required-features")?.as_array());
-    let usual = manifest.get("features").and_then(|features| features.get("default")?.as_array());
-    let is_usual = |feature: &&toml::Value| usual.is_some_and(|usual| usual.contains(feature));
-    let required = required.flatten().filter(|feature| !is_usual(feature));
-    let features: Vec<&str> = required.filter_map(toml::Value::as_str).collect();
-    if features.is_empty() { String::new() } else { format!(" --features {}", features.join(",")) }
 }

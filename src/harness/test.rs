@@ -4,7 +4,7 @@ use super::cluster::{Fresh, Tested};
 use super::failure::Failure;
 use super::play;
 use super::progress::Progress;
-use super::runner::{Make, Runner};
+use super::runner::Runner;
 use super::runs::{Runs, target_folder};
 use super::script::{Cluster, Ending};
 use super::service::Service;
@@ -18,7 +18,6 @@ use crate::scenario::{self, Nemesis, Scenario};
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 /// A test, as `#[schism::test]` describes it. Each argument of the attribute is a method here.
 #[derive(Debug, Clone)]
@@ -97,21 +96,12 @@ impl Test {
         let is_shown = [SEED, REPLAY].iter().any(|variable| std::env::var_os(variable).is_some());
         // What one run prints is told apart by its process.
         let isolation = if is_shown { Isolation::Process } else { self.settings.isolation };
-        Test { settings: Settings { isolation, ..self.settings.clone() } }.check_in(Box::new(make));
-    }
-
-    fn check_in(&self, make: Box<Make>) {
         let scenario = match self.load() {
             Ok(scenario) => scenario,
             Err(error) => return story::fail(&self.settings, &Failure::Harness(error)),
         };
-        let runner = Arc::new(Runner {
-            settings: self.settings.clone(),
-            scenario,
-            make,
-            folder: target_folder(),
-            mounts: AtomicBool::new(false),
-        });
+        let (settings, make) = (Settings { isolation, ..self.settings.clone() }, Box::new(make));
+        let runner = Arc::new(Runner { settings, scenario, make, folder: target_folder(), mounts: false.into() });
         if runner.run_as_child() {
             return;
         }

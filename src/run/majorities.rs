@@ -4,6 +4,7 @@
 //! nodes of such a majority run, with sound disks and clocks, and each reaches each other one both ways, as fast and as surely as
 //! without faults. What no time-out can notice counts as nothing: a little latency more, a clock that drifts as real ones do.
 
+use super::fault_spans::fault_spans;
 use crate::check::connected_majority::Majority;
 use crate::check::primaries::tenures;
 use crate::fault::chaos::Chaos;
@@ -12,7 +13,7 @@ use crate::fault::fold::{Active, ClockState, DiskState, LinkState, Passage, Proc
 use crate::fault::model::Fault;
 use crate::fault::topology::TargetRole;
 use crate::sim::World;
-use crate::trace::{HostId, HostSet, MessageKind, Trace, What};
+use crate::trace::{HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 
 /// How many sets of nodes are looked at in search of a connected majority. Clusters of seven nodes need a few. One of dozens, with
@@ -74,7 +75,7 @@ pub fn connected(world: &World, trace: &Trace, least_ns: u64, slack_ns: u64) -> 
 /// What the faults left whole, from change to change. The first one begins with the first fault.
 fn stretches(world: &World, trace: &Trace, slack_ns: u64) -> Vec<Whole> {
     let Ok(mut active) = world.active() else { return Vec::new() };
-    let resolved = resolved(trace);
+    let spans = fault_spans(trace);
     let tenures = tenures(trace);
     let led = |from_ns: u64, until_ns: u64| -> HostSet {
         let during = tenures.iter().filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
@@ -89,7 +90,7 @@ fn stretches(world: &World, trace: &Trace, slack_ns: u64) -> Vec<Whole> {
     while let Some(next_ns) = edges.peek().map(|edge| edge.t_ns).into_iter().chain(writes.next_end_ns(now_ns)).min() {
         now_ns = next_ns;
         while let Some(edge) = edges.next_if(|edge| edge.t_ns == now_ns) {
-            active.apply(edge, resolved.get(&edge.fault).copied());
+            active.apply(edge, spans.get(&(edge.fault as usize)).and_then(|span| span.resolved));
         }
         if !voters.contains(&active.voters()) {
             voters.push(active.voters());
@@ -101,28 +102,19 @@ fn stretches(world: &World, trace: &Trace, slack_ns: u64) -> Vec<Whole> {
     stretches
 }
 
-/// The nodes that had the roles that faults name.
-fn resolved(trace: &Trace) -> BTreeMap<u32, HostId> {
-    let begun = trace.events.iter().filter_map(|event| match event.what {
-        What::FaultBegin { fault, resolved: Some(host) } => Some((fault, host)),
-        _ => None,
-    });
-    begun.collect()
-}
-
 /// Who led from one instant to another without a break, though a fault was on its disk all the time; with this fault.
 pub fn ill_leader(world: &World, trace: &Trace, from_ns: u64, until_ns: u64) -> Option<String> {
     let leader =
         tenures(trace).into_iter().find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?.node;
-    let (topology, resolved) = (&world.topology, resolved(trace));
-    let is_its_disk = |(at, fault): &(u32, &Fault)| {
-        let scene = Scene { topology, resolved: resolved.get(at).copied() };
+    let (topology, spans) = (&world.topology, fault_spans(trace));
+    let is_its_disk = |(at, fault): &(usize, &Fault)| {
+        let scene = Scene { topology, resolved: spans.get(at).and_then(|span| span.resolved) };
         fault.kind.is_disk()
             && fault.at_ms * 1_000_000 <= from_ns
             && fault.ends_ms().is_none_or(|ends_ms| ends_ms * 1_000_000 >= until_ns)
             && fault.kind.effect(&scene).nodes().contains(leader)
     };
-    let (_, fault) = (0u32..).zip(&world.schedule.faults).find(is_its_disk)?;
+    let (_, fault) = world.schedule.faults.iter().enumerate().find(is_its_disk)?;
     let name = topology.name(leader);
     let kind = TargetRole::ALL.iter().fold(fault.kind.clone(), |kind, role| kind.with_role(*role, name));
     Some(format!("{name} led all the time, with the {kind}"))
@@ -262,7 +254,7 @@ mod tests {
     use super::*;
     use crate::run::{Options, System, plan, run};
     use crate::scenario::Scenario;
-    use crate::trace::{Event, Role, Scope};
+    use crate::trace::{Event, Role, Scope, What};
 
     /// From when to when which nodes were connected, and how many client hosts reached them. There are two sites, of three nodes
     /// and of two.

@@ -3,7 +3,7 @@
 //! * [`plan`](mod@plan): what the generators of a scenario make of a seed.
 //! * [`judge`](mod@judge): every check, and the verdict.
 //! * [`vacuity`]: why a run is inconclusive.
-//! * `majorities`: which majorities faults left connected.
+//! * `fault_spans`: when each fault was active. `majorities`: which majorities faults left connected.
 //! * [`figures`]: what is counted.
 //! * `outages`: for how long nobody could write, by fault.
 //! * [`situations`]: which situations worth testing occurred. `answers`: those that show in what clients were answered.
@@ -14,6 +14,7 @@
 
 mod answers;
 pub mod compare;
+mod fault_spans;
 pub mod figures;
 pub mod judge;
 pub mod life;

@@ -4,36 +4,26 @@
 //! comes back with a higher term, and the others must elect anew. Clients must be waiting for a write, or nobody misses anything.
 //! If several faults last at the same time, each is said to have lasted through the same outage.
 
+use super::fault_spans::{FaultSpan, fault_spans};
 use super::outcome::Outage;
-use crate::fault::model::{Fault, Schedule};
+use crate::fault::model::Schedule;
 use crate::history::History;
-use crate::trace::{Trace, What};
+use crate::trace::Trace;
 
 /// Those of all faults that struck, in the order of the schedule.
 pub fn outages(schedule: &Schedule, trace: &Trace, history: &History) -> Vec<Outage> {
     let writes = Writes::of(history);
-    // When each began and ended, in nanoseconds.
-    let mut spans: Vec<Option<(u64, u64)>> = vec![None; schedule.faults.len()];
-    for event in &trace.events {
-        match event.what {
-            What::FaultBegin { fault, .. } => spans[fault as usize] = Some((event.t_ns, u64::MAX)),
-            What::FaultEnd { fault } => {
-                spans[fault as usize] = spans[fault as usize].map(|(from_ns, _)| (from_ns, event.t_ns));
-            }
-            _ => {}
+    let spans = fault_spans(trace);
+    let outage = |(fault, span): (&usize, &FaultSpan)| {
+        let next_ns = spans.values().map(|next| next.from_ns).filter(|next_ns| *next_ns >= span.until_ns).min();
+        Outage {
+            fault: schedule.faults[*fault].kind.name().to_owned(),
+            from_ms: span.from_ns / 1_000_000,
+            during_ms: writes.longest_ns(span.from_ns, span.until_ns) / 1_000_000,
+            after_ms: writes.longest_ns(span.until_ns, next_ns.unwrap_or(u64::MAX)) / 1_000_000,
         }
-    }
-    let of = |(fault, span): (&Fault, &Option<(u64, u64)>)| {
-        let (from_ns, end_ns) = (*span)?;
-        let next_ns = spans.iter().flatten().map(|(next_ns, _)| *next_ns).filter(|next_ns| *next_ns >= end_ns).min();
-        Some(Outage {
-            fault: fault.kind.name().to_owned(),
-            from_ms: from_ns / 1_000_000,
-            during_ms: writes.longest_ns(from_ns, end_ns) / 1_000_000,
-            after_ms: writes.longest_ns(end_ns, next_ns.unwrap_or(u64::MAX)) / 1_000_000,
-        })
     };
-    schedule.faults.iter().zip(&spans).filter_map(of).collect()
+    spans.iter().map(outage).collect()
 }
 
 /// When writes were asked for and answered, in nanoseconds.
@@ -77,10 +67,10 @@ impl Writes {
 mod tests {
     use super::*;
     use crate::fault::kinds::Kill;
-    use crate::fault::model::Target;
+    use crate::fault::model::{Fault, Target};
     use crate::history::{Operation, Status};
     use crate::kv::{Key, Op, Response, Tag};
-    use crate::trace::{Event, HostId};
+    use crate::trace::{Event, HostId, What};
 
     const MS: u64 = 1_000_000;
 

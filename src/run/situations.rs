@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Counts the situations; those that did not occur are included with 0.
 pub fn count(world: &World, trace: &Trace, history: &History) -> BTreeMap<Situation, u64> {
-    let mut scene = ScenarioArgs {
+    let mut scene = Tracker {
         world,
         active: world.active().expect("the schedule was valid when it ran"),
         nodes: vec![Node::default(); trace.nodes + 1],
@@ -47,7 +47,7 @@ struct Node {
     members: Option<(HostSet, HostSet)>,
 }
 
-struct ScenarioArgs<'a> {
+struct Tracker<'a> {
     world: &'a World,
     active: Active,
     nodes: Vec<Node>,
@@ -55,7 +55,7 @@ struct ScenarioArgs<'a> {
     counts: BTreeMap<Situation, u64>,
 }
 
-impl ScenarioArgs<'_> {
+impl Tracker<'_> {
     fn met(&mut self, situation: Situation) {
         *self.counts.entry(situation).or_default() += 1;
     }

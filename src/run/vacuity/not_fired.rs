@@ -5,29 +5,21 @@ use crate::fault::effect::{Effect, Scene};
 use crate::fault::fold::Active;
 use crate::fault::state::{ClockState, DiskState};
 use crate::fault::topology::TargetRole;
+use crate::run::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{Evidence, World};
 use crate::trace::{HostId, MessageKind, What};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The faults of a world that began and never struck, by their places in its schedule, with a few words each.
 pub(super) fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'static str> {
-    let mut begun: BTreeMap<usize, (u64, Option<HostId>)> = BTreeMap::new();
-    let mut ended: BTreeMap<usize, u64> = BTreeMap::new();
-    let mut powered_off: Vec<(u64, HostId)> = Vec::new();
-    for event in &evidence.trace.events {
-        match event.what {
-            What::FaultBegin { fault, resolved } => drop(begun.insert(fault as usize, (event.t_ns, resolved))),
-            What::FaultEnd { fault } => drop(ended.insert(fault as usize, event.t_ns)),
-            What::PowerOff { .. } => powered_off.push((event.t_ns, event.host)),
-            _ => {}
-        }
-    }
-    let has_struck = |(fault, (from_ns, resolved)): (&usize, &(u64, Option<HostId>))| {
-        let until_ns = ended.get(fault).copied().unwrap_or(u64::MAX);
+    let begun = fault_spans(&evidence.trace);
+    let powered_off = evidence.trace.events.iter().filter(|event| matches!(event.what, What::PowerOff { .. }));
+    let powered_off: Vec<(u64, HostId)> = powered_off.map(|event| (event.t_ns, event.host)).collect();
+    let has_struck = |(fault, span): (&usize, &FaultSpan)| {
         let during = |all: &[(u64, HostId)], of: &dyn Fn(HostId) -> bool| {
-            all.iter().any(|(at_ns, host)| (*from_ns..=until_ns).contains(at_ns) && of(*host))
+            all.iter().any(|(at_ns, host)| (span.from_ns..=span.until_ns).contains(at_ns) && of(*host))
         };
-        let scene = Scene { topology: &world.topology, resolved: *resolved };
+        let scene = Scene { topology: &world.topology, resolved: span.resolved };
         let effect = world.schedule.faults[*fault].kind.effect(&scene);
         let nodes = effect.nodes();
         match effect {
@@ -53,7 +45,7 @@ pub(super) fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'stat
         let kind = &world.schedule.faults[fault].kind;
         TargetRole::ALL.iter().any(|role| kind.names(*role))
     };
-    let why = |fault: usize| match has_role(fault) && begun[&fault].1.is_none() {
+    let why = |fault: usize| match has_role(fault) && begun[&fault].resolved.is_none() {
         true => (fault, "changed nothing, as no node had the role"),
         false => (fault, "changed nothing"),
     };
@@ -66,11 +58,11 @@ pub(super) fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'stat
 }
 
 /// The faults that change nothing beside those that began before them.
-fn needless(world: &World, begun: &BTreeMap<usize, (u64, Option<HostId>)>) -> BTreeSet<usize> {
+fn needless(world: &World, begun: &BTreeMap<usize, FaultSpan>) -> BTreeSet<usize> {
     let Ok(mut active) = world.active() else { return BTreeSet::new() };
     let mut needless: BTreeSet<usize> = begun.keys().copied().collect();
     for edge in &world.timeline().edges {
-        active.apply(edge, begun.get(&(edge.fault as usize)).and_then(|(_, resolved)| *resolved));
+        active.apply(edge, begun.get(&(edge.fault as usize)).and_then(|span| span.resolved));
         // Most faults have shown by now that they change something.
         if !active.faults().any(|fault| needless.contains(&(fault as usize))) {
             continue;

@@ -11,6 +11,7 @@ use schism::host::task::RESTART_PAUSE;
 use schism::systems::storage::database::{Change, Database, OpenError};
 use schism::trace::{Role, Scope, What};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,16 +107,12 @@ async fn live(cluster: &Shared, host: &Host, child: Child, mailbox: &Mailbox) ->
     let (timers, timers_set, term, self_sends) = (BTreeMap::new(), 0, 0, 0);
     let saved_bytes = disk.read(|rows| rows.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum());
     let mut life = Life { cluster, host, child, mailbox, disk, saved_bytes, timers, timers_set, term, self_sends };
-    match life.go_on().await {
-        Err(end) => end,
-    }
+    let Err(end) = life.go_on().await;
+    end
 }
 
-/// Never made.
-enum Never {}
-
 impl Life<'_> {
-    async fn go_on(&mut self) -> Result<Never, End> {
+    async fn go_on(&mut self) -> Result<Infallible, End> {
         let init = self.init();
         self.handle(&init, None).await?;
         loop {
