@@ -5,7 +5,7 @@ use super::stage::{Op, Ret, Stage};
 use crate::fault::chaos::Chaos;
 use crate::fault::kind::Flaps;
 use crate::fault::kinds::{FaultKind, Isolate, Kill, Latency, Messages, OneWay, Partition, Pause, PowerLoss};
-use crate::fault::topology::{Resolved, Target};
+use crate::fault::topology::Target;
 use crate::host::Host;
 use crate::trace::HostId;
 use std::fmt::Display;
@@ -293,10 +293,8 @@ impl<S: Service> Cluster<S> {
         let (fault, fabric) = (fault.into(), self.client.fabric());
         self.stage.acts(Location::caller(), self.now(), Duration::ZERO);
         assert!(!matches!(fault, FaultKind::Membership(_)), "the members of a service are changed by asking it");
-        for target in fault.role_targets() {
-            let resolved = fabric.with_active(|active| active.topology().resolve(target));
-            let is_vacant = matches!(resolved, Ok(Resolved::Role(role)) if fabric.holder(role).is_none());
-            assert!(!is_vacant, "no node says that it is {} now", target.0);
+        if let Some(role) = fault.role() {
+            assert!(fabric.holder(role).is_some(), "no node says that it is {role} now");
         }
         let flaps = fault.flaps();
         let begun = match fabric.begin(fault) {

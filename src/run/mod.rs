@@ -4,9 +4,9 @@
 //! * [`judge`](mod@judge): every check, and the verdict.
 //! * [`vacuity`]: why a run is inconclusive.
 //! * `fault_spans`: when each fault was active. `majorities`: which majorities faults left connected.
-//! * [`figures`]: what is counted.
+//! * `figures`: what is counted.
 //! * `outages`: for how long nobody could write, by fault.
-//! * [`situations`]: which situations worth testing occurred. `answers`: those that show in what clients were answered.
+//! * `situations`: which situations worth testing occurred. `answers`: those that show in what clients were answered.
 //! * [`compare`](mod@compare): the same schedule and script for several systems.
 //! * [`system`]: the systems by name.
 //! * [`life`], [`operations`]: what requests were doing at each instant, and the operations of a run as such.
@@ -15,7 +15,7 @@
 mod answers;
 pub mod compare;
 mod fault_spans;
-pub mod figures;
+mod figures;
 pub mod judge;
 pub mod life;
 mod majorities;
@@ -24,7 +24,7 @@ mod outages;
 mod outcome;
 pub mod plan;
 pub mod repeat;
-pub mod situations;
+mod situations;
 mod subject;
 pub mod system;
 pub mod vacuity;

@@ -6,7 +6,7 @@
 //! The host reports what shows only during the run (a pause that some tasks escape).
 
 use super::reason::{Reason, ReasonKind};
-use crate::fault::fold::{Resolved, links_of};
+use crate::fault::fold::links_of;
 use crate::fault::kind::Family;
 use crate::fault::kinds::{FaultKind, Messages};
 use crate::fault::model::{Fault, Ineffective};
@@ -75,11 +75,7 @@ pub fn check(world: &World, trace: &Trace) -> Vec<Reason> {
     for fault in faults {
         let name = fault.kind.name();
         let ineffective = |why| Ineffective { why, kind: name.to_owned() };
-        let role = fault.kind.role_targets().into_iter().find_map(|target| match topology.resolve(target) {
-            Ok(Resolved::Role(role)) => Some(role),
-            _ => None,
-        });
-        if let Some(role) = role.filter(|_| !has_primary) {
+        if let Some(role) = fault.kind.role().filter(|_| !has_primary) {
             let why = format!("{name} cannot act on {role}: no node ever said that it leads; {ROLE_CURE}");
             reasons.insert(ineffective(why), ReasonKind::Role);
             continue;

@@ -4,7 +4,6 @@
 use crate::fault::effect::{Effect, Scene};
 use crate::fault::fold::Active;
 use crate::fault::state::{ClockState, DiskState};
-use crate::fault::topology::TargetRole;
 use crate::run::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{Evidence, World};
 use crate::trace::{HostId, MessageKind, What};
@@ -41,10 +40,7 @@ pub(super) fn find(world: &World, evidence: &Evidence) -> BTreeMap<usize, &'stat
     let not_fired =
         begun.iter().filter(|begun| !has_struck(*begun)).map(|(fault, _)| (*fault, "never struck anything"));
     let needless = needless(world, &begun);
-    let has_role = |fault: usize| {
-        let kind = &world.schedule.faults[fault].kind;
-        TargetRole::ALL.iter().any(|role| kind.names(*role))
-    };
+    let has_role = |fault: usize| world.schedule.faults[fault].kind.role().is_some();
     let why = |fault: usize| match has_role(fault) && begun[&fault].resolved.is_none() {
         true => (fault, "changed nothing, as no node had the role"),
         false => (fault, "changed nothing"),

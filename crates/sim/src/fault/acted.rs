@@ -22,7 +22,7 @@ pub struct Began {
 pub fn begun(fault: &Fault, began: Began, topology: &Topology, duration_ms: u64) -> Fault {
     let for_ms = fault.for_ms.map(|length| length.min(duration_ms - began.at_ms));
     let there = topology.name(began.there);
-    Fault { at_ms: began.at_ms, for_ms, kind: fault.kind.with_there(there), when: None }
+    Fault { at_ms: began.at_ms, for_ms, kind: fault.kind.with_role(TargetRole::There, there), when: None }
 }
 
 /// A schedule as it was carried out: each aimed fault where it acted, and those left out that never did. In order of their
@@ -45,12 +45,6 @@ pub fn order(schedule: &Schedule) -> Vec<usize> {
 }
 
 impl FaultKind {
-    /// The same fault with this node in the place of `@there`.
-    #[must_use]
-    pub fn with_there(&self, node: &str) -> FaultKind {
-        self.with_role(TargetRole::There, node)
-    }
-
     /// The same fault with this node in the place of a role.
     #[must_use]
     pub fn with_role(&self, role: TargetRole, node: &str) -> FaultKind {
@@ -83,6 +77,11 @@ impl FaultKind {
     /// Whether it names the node at which its moment was.
     pub fn names_there(&self) -> bool {
         self.names(TargetRole::There)
+    }
+
+    /// The role that it names, if any. A valid fault names at most one.
+    pub fn role(&self) -> Option<TargetRole> {
+        TargetRole::ALL.iter().copied().find(|role| self.names(*role))
     }
 
     /// Whether one of its targets is this role.
@@ -137,7 +136,7 @@ mod tests {
         let cut = OneWay { from: vec![there()], to: vec![Target("n1".into())] };
         let kind: FaultKind = cut.into();
         assert!(kind.names_there());
-        assert_eq!(kind.with_there("n3").to_string(), "one-way cut n3 -> n1");
-        assert!(!kind.with_there("n3").names_there());
+        assert_eq!(kind.with_role(TargetRole::There, "n3").to_string(), "one-way cut n3 -> n1");
+        assert!(!kind.with_role(TargetRole::There, "n3").names_there());
     }
 }

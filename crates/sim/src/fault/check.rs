@@ -9,11 +9,11 @@ use std::ops::RangeInclusive;
 pub type Wrong = (&'static str, String, String);
 
 /// Lengths and counts of a fault. The upper bound, a day in milliseconds, keeps nanoseconds from overflowing.
-pub const UP_TO_A_DAY: RangeInclusive<u64> = 1..=86_400_000;
+pub(crate) const UP_TO_A_DAY: RangeInclusive<u64> = 1..=86_400_000;
 /// Probabilities in parts per million, 0 included.
-pub const PROBABILITY_PPM: RangeInclusive<u32> = 0..=1_000_000;
+pub(crate) const PROBABILITY_PPM: RangeInclusive<u32> = 0..=1_000_000;
 /// Delays of single messages, in milliseconds: up to an hour.
-pub const DELAY_MS: RangeInclusive<u64> = 0..=3_600_000;
+pub(crate) const DELAY_MS: RangeInclusive<u64> = 0..=3_600_000;
 
 /// The complaint about a field.
 ///
@@ -23,11 +23,11 @@ pub fn wrong<T>(field: &'static str, problem: impl Into<String>, help: impl Into
     Err((field, problem.into(), help.into()))
 }
 
-/// Whether a length or a count is within [`UP_TO_A_DAY`].
+/// Whether a length or a count is within `UP_TO_A_DAY`.
 ///
 /// # Errors
 /// If not.
-pub fn positive(field: &'static str, value: u64) -> Result<(), Wrong> {
+pub(crate) fn positive(field: &'static str, value: u64) -> Result<(), Wrong> {
     if UP_TO_A_DAY.contains(&value) {
         Ok(())
     } else {
@@ -100,7 +100,7 @@ impl Check<'_> {
     ///
     /// # Errors
     /// What is wrong with the names.
-    pub fn any_hosts(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, Wrong> {
+    pub(crate) fn any_hosts(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, Wrong> {
         self.resolve(field, targets, Roles::Refused)
     }
 
@@ -108,7 +108,7 @@ impl Check<'_> {
     ///
     /// # Errors
     /// What is wrong with the names.
-    pub fn hosts_or_role(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, Wrong> {
+    pub(crate) fn hosts_or_role(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, Wrong> {
         not_empty(field, targets)?;
         self.resolve(field, targets, Roles::Allowed)
     }
@@ -130,7 +130,7 @@ impl Check<'_> {
     }
 
     /// Whether a target names a role.
-    pub fn is_role(&self, target: &Target) -> bool {
+    pub(crate) fn is_role(&self, target: &Target) -> bool {
         matches!(self.topology.resolve(target), Ok(Resolved::Role(_)))
     }
 

@@ -37,7 +37,7 @@ impl<'a> Draw<'a> {
     }
 
     /// Uniform over `-most` to `most`.
-    pub fn either_way(&mut self, most: u64) -> i64 {
+    pub(crate) fn either_way(&mut self, most: u64) -> i64 {
         self.between(0, 2 * most) as i64 - most as i64
     }
 
@@ -82,13 +82,13 @@ impl<'a> Draw<'a> {
     }
 
     /// Two disjoint groups: sites with their clients, or nodes alone, so that clients see both sides.
-    pub fn halves(&mut self) -> (Vec<Target>, Vec<Target>) {
+    pub(crate) fn halves(&mut self) -> (Vec<Target>, Vec<Target>) {
         let by_site = self.topology.sites.len() >= 2 && self.one_in(2);
         let all = if by_site { self.sites() } else { self.nodes() };
         self.split(all)
     }
 
-    /// Two disjoint groups, as [`Draw::halves`] draws them, in a list.
+    /// Two disjoint groups, as `Draw::halves` draws them, in a list.
     pub fn groups(&mut self) -> Vec<Vec<Target>> {
         let (left, right) = self.halves();
         vec![left, right]

@@ -91,7 +91,7 @@ impl Links {
     }
 
     /// In both directions.
-    pub fn add_both_ways(&mut self, a: HostSet, b: HostSet) {
+    pub(crate) fn add_both_ways(&mut self, a: HostSet, b: HostSet) {
         self.add(a, b);
         self.add(b, a);
     }
@@ -129,12 +129,12 @@ impl Scene<'_> {
     }
 
     /// The hosts that these targets name together; without any target, all hosts.
-    pub fn set_or_all(&self, targets: &[Target]) -> HostSet {
+    pub(crate) fn set_or_all(&self, targets: &[Target]) -> HostSet {
         if targets.is_empty() { self.topology.all() } else { self.set(targets) }
     }
 
     /// No link yet.
-    pub fn no_links(&self) -> Links {
+    pub(crate) fn no_links(&self) -> Links {
         Links(vec![HostSet::EMPTY; self.topology.hosts()])
     }
 
@@ -146,14 +146,14 @@ impl Scene<'_> {
     }
 
     /// The links between two sets of hosts, both ways.
-    pub fn both_ways(&self, a: HostSet, b: HostSet) -> Links {
+    pub(crate) fn both_ways(&self, a: HostSet, b: HostSet) -> Links {
         let mut links = self.no_links();
         links.add_both_ways(a, b);
         links
     }
 
     /// The links between hosts of different groups, both ways.
-    pub fn between_groups(&self, groups: &[Vec<Target>]) -> Links {
+    pub(crate) fn between_groups(&self, groups: &[Vec<Target>]) -> Links {
         let groups: Vec<HostSet> = groups.iter().map(|group| self.set(group)).collect();
         let mut links = self.no_links();
         for (index, group) in groups.iter().enumerate() {

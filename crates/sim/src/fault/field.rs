@@ -83,7 +83,7 @@ impl Field {
     }
 
     /// Whether it may hold a role.
-    pub fn takes_role(&self) -> bool {
+    pub(crate) fn takes_role(&self) -> bool {
         matches!(self.holds, Holds::HostsOrRole | Holds::HostOrRole | Holds::NodeOrRole)
     }
 }

@@ -73,12 +73,7 @@ impl Active {
 
     /// The role that must be resolved when this fault begins, if it names one.
     pub fn role(&self, fault: u32) -> Option<TargetRole> {
-        self.schedule.faults[fault as usize].kind.role_targets().into_iter().find_map(|target| {
-            match self.topology.resolve(target) {
-                Ok(Resolved::Role(role)) => Some(role),
-                _ => None,
-            }
-        })
+        self.schedule.faults[fault as usize].kind.role()
     }
 
     /// Adds a fault that is not in the schedule and begins now, with [`Active::begin`]. Returns its index.
@@ -93,7 +88,7 @@ impl Active {
     }
 
     /// Ends a fault that had no end, at this millisecond of the run.
-    pub fn end_at(&mut self, fault: u32, now_ms: u64) {
+    pub(crate) fn end_at(&mut self, fault: u32, now_ms: u64) {
         let ended = &mut self.schedule.faults[fault as usize];
         // No fault lasts no time.
         ended.for_ms = Some((now_ms - ended.at_ms).max(1));
@@ -275,8 +270,8 @@ impl Active {
     }
 }
 
-fn each(links: &Links, hosts: usize, mut message_fault: impl FnMut(usize)) {
-    links.iter().for_each(|(from, to)| message_fault(from.index() * hosts + to.index()));
+fn each(links: &Links, hosts: usize, mut action: impl FnMut(usize)) {
+    links.iter().for_each(|(from, to)| action(from.index() * hosts + to.index()));
 }
 
 /// The directed links that a fault concerns, with its roles held by `resolved`; none if it concerns nodes.

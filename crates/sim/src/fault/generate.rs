@@ -55,15 +55,14 @@ fn is_zero(number: &u64) -> bool {
 
 impl Default for Nemesis {
     fn default() -> Self {
-        let (kinds, ranges) = (Vec::new(), Ranges::default());
         Nemesis {
             faults: 8,
             start_ms: 5000,
             until_ms: 25_000,
             min_ms: 500,
             max_ms: 5000,
-            kinds,
-            ranges,
+            kinds: Vec::new(),
+            ranges: Ranges::default(),
             aimed_percent: 0,
             joined_percent: 0,
             failover_ms: 0,
@@ -323,19 +322,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     fn chaos() -> Nemesis {
-        let (kinds, ranges) = (Vec::new(), Ranges::default());
-        Nemesis {
-            faults: 10,
-            start_ms: 4000,
-            until_ms: 50_000,
-            min_ms: 1000,
-            max_ms: 6000,
-            kinds,
-            ranges,
-            aimed_percent: 0,
-            joined_percent: 0,
-            failover_ms: 0,
-        }
+        Nemesis { faults: 10, start_ms: 4000, until_ms: 50_000, min_ms: 1000, max_ms: 6000, ..Nemesis::default() }
     }
 
     #[test]

@@ -87,7 +87,7 @@ pub struct Description {
 
 impl Description {
     /// Whether one of its fields may name a role.
-    pub fn takes_roles(&self) -> bool {
+    pub(crate) fn takes_roles(&self) -> bool {
         self.fields.iter().any(Field::takes_role)
     }
 }

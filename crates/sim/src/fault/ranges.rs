@@ -67,7 +67,7 @@ impl Default for Ranges {
 
 impl Ranges {
     /// Whether these are the default ranges.
-    pub fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         *self == Ranges::default()
     }
 

@@ -18,7 +18,7 @@ impl Remaining<'_> {
     }
 
     /// As [`Remaining::targets`], where an empty list stands for every host.
-    pub fn targets_or_all(&self, targets: &[Target]) -> Option<Vec<Target>> {
+    pub(crate) fn targets_or_all(&self, targets: &[Target]) -> Option<Vec<Target>> {
         if targets.is_empty() { Some(Vec::new()) } else { self.targets(targets) }
     }
 

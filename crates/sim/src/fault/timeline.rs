@@ -49,7 +49,7 @@ impl Timeline {
     }
 
     /// The edges of one fault, in no order. It has this index in the schedule.
-    pub fn edges_of(fault: u32, spec: &Fault, until_ms: u64) -> Vec<Edge> {
+    pub(crate) fn edges_of(fault: u32, spec: &Fault, until_ms: u64) -> Vec<Edge> {
         let mut edges = Vec::new();
         let mut edge = |at_ms: u64, phase| edges.push(Edge { t_ns: at_ms.saturating_mul(NS_PER_MS), phase, fault });
         edge(spec.at_ms, Phase::Begin);

@@ -180,7 +180,7 @@ impl Topology {
     }
 
     /// Every valid target, roles last.
-    pub fn target_names(&self) -> Vec<String> {
+    pub(crate) fn target_names(&self) -> Vec<String> {
         let mut names: Vec<String> = self.names[1..=self.nodes].to_vec();
         for site in &self.sites {
             names.push(site.name.clone());

@@ -6,10 +6,11 @@ use super::aim::{Aim, Moment};
 use super::check::{Check, Wrong, wrong};
 use super::model::{Fault, FaultKind};
 use super::topology::Topology;
-use std::fmt;
 
 /// A fault that makes no sense.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("fault {fault} (`{kind}` at {at_ms} ms), `{field}`: {problem}; {help}")]
+#[non_exhaustive]
 pub struct ScheduleError {
     /// Its index in the schedule.
     pub fault: usize,
@@ -23,13 +24,6 @@ pub struct ScheduleError {
     pub problem: String,
     /// What is allowed.
     pub help: String,
-}
-
-impl fmt::Display for ScheduleError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ScheduleError { fault, kind, at_ms, field, problem, help } = self;
-        write!(f, "fault {fault} (`{kind}` at {at_ms} ms), `{field}`: {problem}; {help}")
-    }
 }
 
 /// Checks every fault of a schedule against the topology and the run's duration in milliseconds.

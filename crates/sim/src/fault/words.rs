@@ -23,7 +23,7 @@ pub fn seconds(ms: u64) -> String {
 }
 
 /// `1.5 % lost, up to 2 ms late`.
-pub fn chances(chaos: &Chaos) -> String {
+pub(crate) fn chances(chaos: &Chaos) -> String {
     let percent = |ppm: u32| f64::from(ppm) / 10_000.0;
     let chances = [("lost", chaos.loss_ppm), ("reordered", chaos.reorder_ppm), ("duplicated", chaos.duplicate_ppm)];
     let mut parts: Vec<String> = chances
