@@ -24,6 +24,8 @@ enum Defect {
     Forgets,
     /// It panics on one of the values.
     Panics,
+    /// It ends the process of the whole run.
+    Exits,
     /// The order of a hash map reaches the trace.
     Shuffles,
     /// It starts tasks of its own on the runtime, in the process of other runs.
@@ -72,6 +74,10 @@ impl Service for Single {
                     drop(ends);
                 });
             }
+        }
+        if self.defect == Defect::Exits {
+            eprintln!("no configuration");
+            std::process::exit(3);
         }
         if self.defect == Defect::Shuffles {
             let order: HashMap<u32, u32> = (0..20).map(|number| (number, number)).collect();
@@ -153,6 +159,12 @@ fn panicking() -> Single {
 #[ignore = "fails, and is run by the tests below"]
 fn panicking_on_a_thread() -> Single {
     single(Defect::Panics)
+}
+
+#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
+#[ignore = "fails, and is run by the tests below"]
+fn exiting() -> Single {
+    single(Defect::Exits)
 }
 
 #[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
@@ -260,6 +272,12 @@ fn a_panic_is_a_failure_that_shrinks() {
         assert!(said.iter().any(|line| line.starts_with("it takes 0 of 3 faults, 1 of 100 operations")), "{said:#?}");
         assert!(said.iter().any(|line| line.contains("sixty is too much")), "{said:#?}");
     }
+}
+
+#[test]
+fn a_run_whose_process_dies_fails_with_its_status_and_last_lines() {
+    let said = said("exiting", &[("SCHISM_SHRINK", "0")]);
+    assert!(said[0].ends_with("panic") && said[1].ends_with(": 3): no configuration"), "{said:#?}");
 }
 
 #[test]

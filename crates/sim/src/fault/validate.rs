@@ -10,7 +10,6 @@ use super::topology::Topology;
 /// A fault that makes no sense.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("fault {fault} (`{kind}` at {at_ms} ms), `{field}`: {problem}; {help}")]
-#[non_exhaustive]
 pub struct ScheduleError {
     /// Its index in the schedule.
     pub fault: usize,
