@@ -1,6 +1,8 @@
 //! Why a test fails, as data; `story.rs` puts it into words.
 
-use crate::shrink::{Failed, Shrunk};
+use super::runner::Ran;
+use crate::run::vacuity::tally::Shortfall;
+use crate::shrink::Shrunk;
 use std::path::PathBuf;
 
 /// Why a test fails.
@@ -8,27 +10,7 @@ pub(super) enum Failure {
     /// A run broke something.
     Broken(Box<Broken>),
     /// Nothing broke, but too many runs prove nothing.
-    Inconclusive {
-        /// The first such seed.
-        seed: u64,
-        /// Why.
-        why: String,
-        /// How many seeds there are like it.
-        count: u64,
-        /// Of how many.
-        seeds: u64,
-        /// How many the test bears.
-        most: u64,
-    },
-    /// What any seed may lack, all of them lacked.
-    Never {
-        /// The first seed.
-        seed: u64,
-        /// What it lacked.
-        why: String,
-        /// How many seeds there are.
-        seeds: u64,
-    },
+    Inconclusive(Shortfall),
     /// The test could not be carried out, or two runs of one seed differ.
     Harness(String),
 }
@@ -36,18 +18,12 @@ pub(super) enum Failure {
 /// A run that broke something.
 pub(super) struct Broken {
     pub origin: Origin,
-    /// What failed, strongest first.
-    pub failed: Vec<Failed>,
-    /// The operations that the first failure rests on, in a table, and the attempts of those that took several; of the shrunk
-    /// run, if there is one.
-    pub table: Vec<String>,
-    pub attempts: Vec<String>,
+    /// The run. Its `table` and `attempts` are those of the shrunk run, if there is one.
+    pub ran: Ran,
     /// The same, shrunk.
     pub smaller: Option<Smaller>,
     /// Where it was kept among the regressions, if that was asked for.
     pub saved: Option<Result<PathBuf, String>>,
-    /// Its page, if one was asked for.
-    pub page: Option<PathBuf>,
 }
 
 /// What was run.

@@ -22,14 +22,12 @@
 //! * `system`: a system by its name as what is tested.
 //! * `judge`: the verdict on objects that are not the key-value store.
 //! * `cluster`: the service as the simulator sees it.
-//! * `settings`: what the test says of itself.
-//! * `variables`: what the environment says.
+//! * `settings`: the arguments of the attribute, and environment variables.
 //! * `failure`: why a test fails.
-//! * `story`: what a failing test prints.
+//! * `story`: what a failing test prints. `rerun`: the command that runs it again.
 //! * `progress`: how far a test is, for somebody who waits.
 //! * `runner`: one run, on a thread of its own or in a process of its own.
 //! * `prints`: what nodes print and log while one seed is replayed.
-//! * `doubts`: what follows from seeds that prove nothing.
 //! * `worth`: what a passing test says of its seeds.
 //! * `runs`: which runs are made, in which order, and what fails the test.
 //! * `test`: the test, which puts all of this together.
@@ -43,7 +41,7 @@ mod play;
 pub mod prelude;
 mod prints;
 mod progress;
-mod reasons;
+mod rerun;
 mod runner;
 mod runs;
 mod script;
@@ -53,12 +51,12 @@ mod stage;
 mod story;
 mod system;
 mod test;
-mod variables;
 mod worth;
 
+pub use crate::run::vacuity::tally::Inconclusive;
 pub use cluster::{Fresh, Tested, subject};
 pub use models::KeyValue;
 pub use script::{Begun, Cluster, Ending, Names};
 pub use service::{Answer, Call, Object, Service, Unanswered};
-pub use settings::{Inconclusive, Isolation, Place};
+pub use settings::{Isolation, Place};
 pub use test::Test;

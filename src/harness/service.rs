@@ -71,6 +71,7 @@ pub trait Object: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'st
 
 /// One attempt of an operation.
 #[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
 pub struct Call<'a, Op> {
     /// The name of the node to ask, as [`Host::connect`] takes it.
     pub node: &'a str,

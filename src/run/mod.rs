@@ -2,12 +2,11 @@
 //!
 //! * [`plan`](mod@plan): what the generators of a scenario make of a seed.
 //! * [`judge`](mod@judge): every check, and the verdict.
-//! * [`ineffective`]: faults that could have no effect on a system. `unstruck`: those whose moment never came.
-//! * `untried`: those under which nothing was tried.
-//! * `majorities`: which majorities faults left connected.
-//! * [`figures`]: what is counted.
+//! * [`vacuity`]: why a run is inconclusive.
+//! * `fault_spans`: when each fault was active. `majorities`: which majorities faults left connected.
+//! * `figures`: what is counted.
 //! * `outages`: for how long nobody could write, by fault.
-//! * [`situations`]: which situations worth testing occurred. `answers`: those that show in what clients were answered.
+//! * `situations`: which situations worth testing occurred. `answers`: those that show in what clients were answered.
 //! * [`compare`](mod@compare): the same schedule and script for several systems.
 //! * [`system`]: the systems by name.
 //! * [`life`], [`operations`]: what requests were doing at each instant, and the operations of a run as such.
@@ -15,8 +14,8 @@
 
 mod answers;
 pub mod compare;
-pub mod figures;
-pub mod ineffective;
+mod fault_spans;
+mod figures;
 pub mod judge;
 pub mod life;
 mod majorities;
@@ -25,17 +24,17 @@ mod outages;
 mod outcome;
 pub mod plan;
 pub mod repeat;
-pub mod situations;
+mod situations;
 mod subject;
 pub mod system;
-mod unstruck;
-mod untried;
+pub mod vacuity;
 
 pub use compare::{Comparison, Difference, compare, compare_while};
-pub use outcome::{Availability, Counters, Liveness, Outage, Outcome, Reason, ReasonKind, Run, Served, Verdict};
+pub use outcome::{Availability, Counters, Liveness, Outage, Outcome, Run, Served, Verdict};
 pub use plan::{Plan, deployment, plan};
 pub use subject::{Judge, Judged, Options, Subject};
-pub use system::System;
+pub use system::{System, SystemError};
+pub use vacuity::{Reason, ReasonKind};
 
 pub use crate::sim::Simulator;
 
@@ -46,6 +45,7 @@ use std::rc::Rc;
 
 /// Why a run has no outcome: an error of the harness or of the scenario, never of the system under test.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RunError {
     /// The simulation could not be carried out.
     #[error(transparent)]

@@ -27,8 +27,6 @@ pub mod raft;
 #[doc(hidden)]
 pub mod split_brain;
 #[doc(hidden)]
-pub mod vacuity;
-#[doc(hidden)]
 pub mod versions;
 
 pub use linearizability::Budget;

@@ -1,7 +1,8 @@
 //! A program whose processes are nodes, and what they are asked.
 
 use super::{Broken, child};
-use serde::Deserialize;
+use schism::run::SystemError;
+use serde::{Deserialize, Serialize};
 
 /// What the nodes are asked, and how their answers are judged. The names are Maelstrom's, and so are the messages
 /// (its `doc/workloads.md`).
@@ -12,6 +13,7 @@ use serde::Deserialize;
     PartialEq,
     Eq,
     Default,
+    Serialize,
     Deserialize,
     strum::IntoStaticStr,
     strum::EnumString,
@@ -84,8 +86,8 @@ const FIRST: [&str; 2] = [
 
 impl Program {
     /// Whether a process of it can be started on this machine, and does not end at once.
-    pub fn starts(&self) -> Result<(), String> {
+    pub fn starts(&self) -> Result<(), SystemError> {
         let event = FIRST[usize::from(self.pace == Pace::RealTime)];
-        child::starts(&self.words, &format!("{event}\n")).map_err(|Broken(why)| why)
+        child::starts(&self.words, &format!("{event}\n")).map_err(|Broken(why)| SystemError::DoesNotStart(why))
     }
 }
