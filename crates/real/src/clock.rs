@@ -10,12 +10,6 @@ pub fn monotonic_ns() -> u64 {
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
-/// The processor time of the calling thread, in nanoseconds.
-pub fn thread_ns() -> u64 {
-    let used = clock_gettime(ClockId::ThreadCPUTime);
-    used.tv_sec as u64 * 1_000_000_000 + used.tv_nsec as u64
-}
-
 /// The time since a run has started.
 #[derive(Default)]
 pub struct RunClock {

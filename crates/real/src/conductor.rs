@@ -6,7 +6,6 @@ use super::disks::{Disks, Loss};
 use super::driver::Driver;
 use super::error::RealError;
 use super::ineffective;
-use super::measure;
 use super::namespace::Networks;
 use super::nodes::{Listener, Node};
 use super::own::{self, NodeConfig, OwnCluster};
@@ -44,16 +43,6 @@ pub const ROLE: &str = "real-conductor";
 const DATA: &str = "/dev/shm";
 /// The program that runs, even if its file has been replaced meanwhile.
 const OURSELVES: &str = "/proc/self/exe";
-
-/// What a conductor is to do.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Order {
-    /// A run.
-    Run(Box<Job>),
-    /// Measuring the router.
-    Measure,
-}
 
 /// What is to be run.
 #[derive(Debug, Serialize, Deserialize)]
@@ -140,7 +129,7 @@ pub struct Findings {
     pub disks: Option<Disks>,
 }
 
-/// Reads an order from standard input, carries it out, and writes what it yields to standard output. Ends the process when
+/// Reads a job from standard input, carries it out, and writes what it yields to standard output. Ends the process when
 /// standard input ends: then whoever asked for it is gone.
 ///
 /// # Errors
@@ -152,11 +141,8 @@ pub fn serve() -> io::Result<()> {
         let _ = io::stdin().lock().read(&mut [0]);
         std::process::exit(1);
     });
-    let bytes = match serde_json::from_str(&line)? {
-        Order::Run(job) => postcard::to_stdvec(&conduct(&job).map_err(|error| error.to_string())),
-        Order::Measure => postcard::to_stdvec(&measure::measure().map_err(|error| error.to_string())),
-    };
-    let bytes = bytes.map_err(io::Error::other)?;
+    let findings = conduct(&serde_json::from_str(&line)?).map_err(|error| error.to_string());
+    let bytes = postcard::to_stdvec(&findings).map_err(io::Error::other)?;
     io::stdout().lock().write_all(&bytes)?;
     io::stdout().lock().flush()
 }
@@ -190,7 +176,7 @@ fn set_up<'a>(job: &Job, scenario: &Scenario, plan: &'a Plan) -> Result<(Driver<
     let networks = Arc::new(networks);
     let clock = Arc::new(RunClock::default());
     let fabric = fabric(plan, clock.clone(), networks.clone())?;
-    let router = Router::new(fabric.clone(), devices, &plan.world.latency_ns, true).map_err(RealError::Network)?;
+    let router = Router::new(fabric.clone(), devices, &plan.world.latency_ns).map_err(RealError::Network)?;
     let routing = router.clone();
     std::thread::spawn(move || {
         // Without packets nothing that follows means anything.

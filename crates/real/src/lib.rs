@@ -7,7 +7,7 @@
 //! * `conductor`: the process that holds a run. `driver`: what happens in it when, by the wall clock. `clock`: that clock.
 //! * `namespace`: the network of a host; `router`: moves packets by the simulator's links and faults.
 //! * `own`: a node of our own systems as a process. `wire`: its calls over TCP.
-//! * [`fidelity`]: how much a simulated run resembles a real one. `measure`: how fast the router is.
+//! * [`fidelity`]: how much a simulated run resembles a real one.
 //! * `nodes`: the processes of a node. `disks`: where they keep their data if a scenario breaks disks. [`ineffective`]: faults that cannot act here. `error`: why there is no run.
 //! * [`cli`]: the command `real`.
 #![cfg(target_os = "linux")]
@@ -20,7 +20,6 @@ mod driver;
 mod error;
 pub mod fidelity;
 pub mod ineffective;
-mod measure;
 mod namespace;
 mod nodes;
 mod own;
@@ -34,6 +33,5 @@ mod wire;
 pub use conductor::SystemUnderTest;
 pub use disks::{Disks, Loss};
 pub use error::RealError;
-pub use measure::Speed;
 pub use router::Punctuality;
-pub use start::{Real, measure, run};
+pub use start::{Real, run};

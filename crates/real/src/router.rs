@@ -3,7 +3,7 @@
 //! Each packet is a datagram of [`link`](schism::host::link): what is lost is lost, and the kernels at the two ends
 //! retransmit. Its name for the chaos layer is its count among the packets of its kind on its directed link.
 
-use super::clock::{monotonic_ns, thread_ns};
+use super::clock::monotonic_ns;
 use super::namespace::MTU;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::event::{EventfdFlags, eventfd};
@@ -61,8 +61,6 @@ pub struct Router {
     timer: OwnedFd,
     bell: OwnedFd,
     is_over: AtomicBool,
-    /// Whether packets are written to the event log: not when it is speed that is measured.
-    records: bool,
 }
 
 /// How the router kept its own time.
@@ -81,12 +79,7 @@ impl Router {
     ///
     /// # Errors
     /// When the kernel has no timer left.
-    pub fn new(
-        fabric: Arc<Fabric>,
-        devices: Vec<SyncDevice>,
-        latency_ns: &[u64],
-        records: bool,
-    ) -> io::Result<Arc<Router>> {
+    pub fn new(fabric: Arc<Fabric>, devices: Vec<SyncDevice>, latency_ns: &[u64]) -> io::Result<Arc<Router>> {
         let links: Vec<Link<Packet>> = latency_ns.iter().map(|latency_ns| Link::new(*latency_ns)).collect();
         let noted = vec![u64::MAX; links.len()];
         let table = Table { links, due: BinaryHeap::new(), noted, late_ns: Vec::new() };
@@ -98,15 +91,14 @@ impl Router {
             timer: timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?,
             bell: eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?,
             is_over: AtomicBool::new(false),
-            records,
         }))
     }
 
-    /// Routes until [`Router::stop`]; returns how many nanoseconds of processor time that took.
+    /// Routes until [`Router::stop`].
     ///
     /// # Errors
     /// When a device fails.
-    pub fn run(&self) -> io::Result<u64> {
+    pub fn run(&self) -> io::Result<()> {
         let sources = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         for (device, host) in self.devices.iter().zip(1..) {
             epoll::add(&sources, device, EventData::new_u64(host), EventFlags::IN)?;
@@ -133,7 +125,7 @@ impl Router {
                 alarm_ns = next_ns;
             }
         }
-        Ok(thread_ns())
+        Ok(())
     }
 
     fn clear(&self, source: &OwnedFd) {
@@ -193,13 +185,8 @@ impl Router {
         if source != from || to == from || !(1..self.hosts).contains(&to.index()) {
             return;
         }
-        let sent = if self.records {
-            self.fabric.send(Sending { from, to, class: kind, cause: None, payload: bytes, place: None })
-        } else {
-            let message = schism::trace::MessageId { host: from, number: 0 };
-            Sent { letter: Letter { from, to, message, class: kind }, fate: Default::default(), jitter_ns: 0 }
-        };
-        let Sent { letter, fate, jitter_ns } = sent;
+        let sending = Sending { from, to, class: kind, cause: None, payload: bytes, place: None };
+        let Sent { letter, fate, jitter_ns } = self.fabric.send(sending);
         let packet = Packet { letter, bytes: bytes.into() };
         self.with_link(from, to, |link, now_ns| link.send(now_ns, packet, Policy::Datagram, &fate, jitter_ns));
     }
@@ -257,14 +244,12 @@ impl Router {
     fn write(&self, packet: &Packet) {
         let letter = &packet.letter;
         let written = self.devices[letter.to.index() - 1].send(&packet.bytes);
-        if self.records {
-            let (host, what) = match written {
-                Ok(_) => (letter.to, letter.delivered()),
-                // The receiver's kernel has no room for it: it is lost, as on any interface.
-                Err(_) => (letter.from, letter.dropped(DropReason::Loss)),
-            };
-            self.fabric.recorder().record(host, what);
-        }
+        let (host, what) = match written {
+            Ok(_) => (letter.to, letter.delivered()),
+            // The receiver's kernel has no room for it: it is lost, as on any interface.
+            Err(_) => (letter.from, letter.dropped(DropReason::Loss)),
+        };
+        self.fabric.recorder().record(host, what);
     }
 }
 

@@ -1,10 +1,9 @@
 //! Starts a run: the conductor, in namespaces of its own, as an ordinary user.
 
-use super::conductor::{self, Findings, Job, Order, SystemUnderTest};
+use super::conductor::{self, Findings, Job, SystemUnderTest};
 use super::disks::{Disks, Loss};
 use super::error::RealError;
 use super::ineffective;
-use super::measure::Speed;
 use super::queue::QueueJudge;
 use super::router::Punctuality;
 use super::subject::Protocol;
@@ -19,7 +18,6 @@ use schism::scenario::Scenario;
 use schism::sim::Evidence;
 use schism::systems::{Answering, Attempt, Capabilities, Cluster, Process};
 use schism::trace::Trace;
-use serde::de::DeserializeOwned;
 use std::io::{self, Read, Write};
 use std::process::{Child, Stdio};
 use std::sync::Arc;
@@ -60,7 +58,7 @@ pub fn run(
         )));
     }
     let job = Job { scenario: scenario.to_toml(), seed, what: what.clone(), loss };
-    let found: Findings = conduct(&Order::Run(Box::new(job))).map_err(|error| explained(error, what))?;
+    let found = conduct(&job).map_err(|error| explained(error, what))?;
     let plan = plan(&scenario, seed);
     let topology = &plan.world.topology;
     let (names, nodes) = (topology.names.clone(), topology.nodes);
@@ -157,16 +155,8 @@ fn explained(error: RealError, what: &SystemUnderTest) -> RealError {
     }
 }
 
-/// Measures the router of this machine, which takes some seconds.
-///
-/// # Errors
-/// See [`RealError`].
-pub fn measure() -> Result<Speed, RealError> {
-    conduct(&Order::Measure)
-}
-
-/// Has a conductor carry out an order.
-fn conduct<T: DeserializeOwned>(order: &Order) -> Result<T, RealError> {
+/// Runs a job in a new conductor process.
+fn conduct(job: &Job) -> Result<Findings, RealError> {
     let program = std::env::current_exe().map_err(|error| RealError::Harness(error.to_string()))?;
     let mut child = contained(&program, conductor::ROLE, true)
         .stdin(Stdio::piped())
@@ -174,20 +164,20 @@ fn conduct<T: DeserializeOwned>(order: &Order) -> Result<T, RealError> {
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|error| RealError::Harness(format!("`setpriv` (of util-linux) cannot be started: {error}")))?;
-    let talked = talk(&mut child, order);
+    let talked = talk(&mut child, job);
     // Also when the talk broke off: it must not outlive this call.
     let _ = child.kill();
     let _ = child.wait();
     let (answer, complaint) = talked.map_err(|error| RealError::Harness(error.to_string()))?;
-    match postcard::from_bytes::<Result<T, String>>(&answer) {
+    match postcard::from_bytes::<Result<Findings, String>>(&answer) {
         Ok(Ok(found)) => Ok(found),
         Ok(Err(why)) => Err(RealError::Node(why)),
         Err(_) => Err(refused(&complaint)),
     }
 }
 
-/// Gives the conductor its order, and waits for the answer; beside it, what was written to standard error.
-fn talk(child: &mut Child, order: &Order) -> io::Result<(Vec<u8>, String)> {
+/// Gives the conductor its job, and waits for the answer; beside it, what was written to standard error.
+fn talk(child: &mut Child, job: &Job) -> io::Result<(Vec<u8>, String)> {
     let missing = || io::Error::other("a pipe is missing");
     // It stays open: its end tells the conductor that this process is gone.
     let mut input = child.stdin.take().ok_or_else(missing)?;
@@ -199,7 +189,7 @@ fn talk(child: &mut Child, order: &Order) -> io::Result<(Vec<u8>, String)> {
         String::from_utf8_lossy(&text).trim().to_owned()
     });
     // `unshare` may have been refused already; then its complaint says why.
-    let _ = writeln!(input, "{}", serde_json::to_string(order)?).and_then(|()| input.flush());
+    let _ = writeln!(input, "{}", serde_json::to_string(job)?).and_then(|()| input.flush());
     let mut answer = Vec::new();
     child.stdout.take().ok_or_else(missing)?.read_to_end(&mut answer)?;
     Ok((answer, complaint.join().unwrap_or_default()))

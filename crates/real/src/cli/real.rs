@@ -29,8 +29,6 @@ pub enum RealArgs {
 pub enum Task {
     /// Run several stores under the same faults and the same clients, one after the other, and compare them.
     Compare(Several),
-    /// Measure the router: how many packets it moves, and by how much it delays them.
-    Measure,
     /// Run our own systems in the simulator and on real processes, and say how much the two resemble each other.
     Fidelity(Fidelity),
     /// Let the power fail under real stores, and say what they had acknowledged and lost.
@@ -117,30 +115,10 @@ impl RealArgs {
         match self {
             RealArgs::One(one) => one.run(terminal),
             RealArgs::Other(Task::Compare(several)) => several.run(terminal),
-            RealArgs::Other(Task::Measure) => measure(terminal),
             RealArgs::Other(Task::Fidelity(fidelity)) => fidelity.run(terminal),
             RealArgs::Other(Task::Power(power)) => power.run(terminal),
         }
     }
-}
-
-/// Measures the router and prints what it can do.
-fn measure(terminal: &mut Terminal) -> Result<Exit, Failure> {
-    let speed = crate::measure().map_err(|error| Failure::Harness(error.to_string()))?;
-    if terminal.json {
-        terminal.line(&json::line("speed", speed))?;
-        return Ok(Exit::Expected);
-    }
-    let us = |ns: u64| ns as f64 / 1e3;
-    terminal.print(&format!(
-        "packets        {} per second, and {} per second of one core\n\
-         added latency  {:.1} us in the median, {:.1} us at most for 99 of 100\n",
-        speed.packets_per_s,
-        speed.packets_per_core_s,
-        us(speed.added_median_ns),
-        us(speed.added_most_ns)
-    ))?;
-    Ok(Exit::Expected)
 }
 
 /// What there is to say about how punctual the router was.
