@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read, Write};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::net::TcpSocket;
@@ -151,24 +152,36 @@ fn conduct(job: &Job) -> Result<Findings, RealError> {
     let scenario =
         Scenario::parse("the job's scenario", &job.scenario).map_err(|error| RealError::Harness(error.to_string()))?;
     let plan = plan(&scenario, job.seed);
-    let (driver, cluster) = set_up(job, &scenario, &plan)?;
-    let clients = Clients::new(&plan.world, &plan.load, cluster, None);
-    let (fabric, router) = (driver.fabric.clone(), driver.router.clone());
-    for reason in ineffective::doubts(&scenario, &plan.world, matches!(job.what, SystemUnderTest::Own(_))).0 {
-        fabric.cannot_act(reason);
-    }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| RealError::Harness(error.to_string()))?;
+    tokio::task::LocalSet::new().block_on(&runtime, run(job, &scenario, &plan))
+}
+
+async fn run(job: &Job, scenario: &Scenario, plan: &Plan) -> Result<Findings, RealError> {
+    let (driver, cluster) = set_up(job, scenario, plan).await?;
+    let clients = Clients::new(&plan.world, &plan.load, cluster, None);
+    let (fabric, router) = (driver.fabric.clone(), driver.router.clone());
+    for reason in ineffective::doubts(scenario, &plan.world, matches!(job.what, SystemUnderTest::Own(_))).0 {
+        fabric.cannot_act(reason);
+    }
     let driver = Rc::new(driver);
-    let panics = tokio::task::LocalSet::new().block_on(&runtime, driver.clone().run(&clients))?;
-    let disks = breaks_disks(&plan).then(|| driver.disks.take());
-    Ok(Findings { panics, disks, ..findings(&fabric, &router, &clients) })
+    let panics = driver.clone().run(&clients).await?;
+    let disks = breaks_disks(plan).then(|| driver.disks.take());
+    let findings = Findings { panics, disks, ..findings(&fabric, &router, &clients) };
+    if let Some(store) = &driver.store {
+        store.finish().await?;
+    }
+    Ok(findings)
 }
 
 /// Makes networks, router and nodes, before the first process starts; and the cluster as clients see it.
-fn set_up<'a>(job: &Job, scenario: &Scenario, plan: &'a Plan) -> Result<(Driver<'a>, Arc<dyn Cluster>), RealError> {
+async fn set_up<'a>(
+    job: &Job,
+    scenario: &Scenario,
+    plan: &'a Plan,
+) -> Result<(Driver<'a>, Arc<dyn Cluster>), RealError> {
     mount(Some("tmpfs"), DATA, Some("tmpfs"), MsFlags::empty(), None::<&str>)
         .map_err(|error| RealError::Harness(format!("{DATA} cannot be mounted: {error}")))?;
     let topology = &plan.world.topology;
@@ -183,7 +196,7 @@ fn set_up<'a>(job: &Job, scenario: &Scenario, plan: &'a Plan) -> Result<(Driver<
         routing.run().unwrap_or_else(|_| std::process::exit(1))
     });
     let (cluster, store, lines) = match &job.what {
-        SystemUnderTest::Foreign(subject) => foreign(scenario, topology, subject, &networks, &fabric),
+        SystemUnderTest::Foreign(subject) => foreign(scenario, topology, subject, &networks, &fabric).await?,
         SystemUnderTest::Own(system) => {
             clock.start();
             own(job, *system, scenario, plan, clock.started_ns())
@@ -208,17 +221,19 @@ fn breaks_disks(plan: &Plan) -> bool {
 /// The cluster as clients see it, what they speak if it is somebody else's, and the processes of each node.
 type Parts = (Arc<dyn Cluster>, Option<Rc<dyn Store>>, Vec<Vec<Line>>);
 
-fn foreign(
+async fn foreign(
     scenario: &Scenario,
     topology: &Topology,
     subject: &Subject,
     networks: &Arc<Networks>,
     fabric: &Arc<Fabric>,
-) -> Parts {
+) -> Result<Parts, RealError> {
     let layout = Layout::of(scenario, topology, subject.starts_on, DATA);
-    let store = store::store(&subject.protocol, networks.clone(), fabric, topology.nodes);
+    let (directory, timeout_ms) = (Path::new(DATA).join("adapters"), scenario.timing.attempt_timeout_ms);
+    let store = store::start(&subject.protocol, topology, networks, &directory, timeout_ms).await?;
     let lines = topology.node_ids().map(|node| layout.lines(subject, node));
-    (shared(Foreign(store.clone())), Some(store), lines.collect())
+    let cluster = Foreign::new(store.clone(), fabric, subject.protocol.lock_session());
+    Ok((shared(cluster), Some(store), lines.collect()))
 }
 
 fn own(job: &Job, system: System, scenario: &Scenario, plan: &Plan, started_ns: u64) -> Parts {

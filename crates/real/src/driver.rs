@@ -99,12 +99,16 @@ impl Driver<'_> {
     /// Waits until each node knows all the others and exactly one leads.
     async fn until_ready(&self, store: &dyn Store) -> Result<(), RealError> {
         let end = tokio::time::Instant::now() + START;
+        let mut last_error = "none".to_owned();
         loop {
             self.tend(false)?;
             let mut views = BTreeMap::new();
             for node in self.world.topology.node_ids() {
-                let looked = tokio::time::timeout(LOOK_TIMEOUT, store.look(node)).await;
-                views.extend(looked.ok().and_then(Result::ok).map(|view| (node, view)));
+                match tokio::time::timeout(LOOK_TIMEOUT, store.look(node)).await {
+                    Ok(Ok(view)) => drop(views.insert(node, view)),
+                    Ok(Err(error)) => last_error = format!("{node}: {error}"),
+                    Err(_) => last_error = format!("{node}: no response"),
+                }
             }
             let leaders = views.values().filter(|view| view.role == Role::Primary).count();
             let ready = views.values().filter(|view| view.is_ready).count();
@@ -113,7 +117,7 @@ impl Driver<'_> {
                 return Ok(());
             }
             if tokio::time::Instant::now() >= end {
-                return Err(RealError::NotReady { ready, nodes: self.world.topology.nodes, leaders });
+                return Err(RealError::NotReady { ready, nodes: self.world.topology.nodes, leaders, last_error });
             }
             tokio::time::sleep(LOOK).await;
         }
@@ -152,6 +156,7 @@ impl Driver<'_> {
     /// # Errors
     /// When a process cannot be started, or has ended by itself.
     fn tend(&self, has_begun: bool) -> Result<(), RealError> {
+        self.store.iter().try_for_each(|store| store.check())?;
         let recorder = self.fabric.recorder();
         for (node, host) in self.nodes.borrow_mut().iter_mut().zip(self.world.topology.node_ids()) {
             let tended = node.tend(&self.networks, has_begun);

@@ -234,7 +234,7 @@ fn spawn(line: &Line, folder: &Path, output: File) -> io::Result<Child> {
 }
 
 /// The end of a file.
-fn last_lines(file: &Path) -> String {
+pub fn last_lines(file: &Path) -> String {
     let text = fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().collect();

@@ -6,7 +6,7 @@ use super::error::RealError;
 use super::ineffective;
 use super::queue::QueueJudge;
 use super::router::Punctuality;
-use super::subject::Protocol;
+use super::subject::{Model, Protocol};
 use schism::check::leases;
 use schism::check::linearizability::Budget;
 use schism::fault::chaos::MessageFault;
@@ -100,7 +100,7 @@ pub fn run(
 /// Who judges what clients of this protocol were answered, if that is no key-value store.
 fn judge_of(protocol: &Protocol, trace: &Trace) -> Option<Arc<dyn Judge>> {
     match protocol {
-        Protocol::Rabbitmq { .. } => Some(Arc::new(QueueJudge)),
+        Protocol::Adapter(config) if config.model == Model::Queue => Some(Arc::new(QueueJudge)),
         _ if protocol.lock_session().is_some() => {
             Some(Arc::new(Lock { is_exclusive: leases::check(trace, u64::MAX).is_none() }))
         }

@@ -6,7 +6,7 @@ use schism::scenario::{Expectation, Scenario};
 use schism::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -60,40 +60,9 @@ pub enum Protocol {
         /// Whether a read is answered from what the asked node has applied (`serializable`), without asking a quorum.
         #[serde(default)]
         local_reads: bool,
-        /// As with ZooKeeper; in whole seconds.
+        /// As in [`AdapterConfig`]; in whole seconds.
         #[serde(default)]
         lock_session_ms: Option<u64>,
-    },
-    /// That of MongoDB.
-    Mongo {
-        /// Its port.
-        port: u16,
-        /// How many nodes must have a write before it is acknowledged (`w`); absent: as the server has it.
-        #[serde(default)]
-        writes: Option<u32>,
-        /// What a read asks for (`readConcern`, such as `linearizable`); absent: as the server has it.
-        #[serde(default)]
-        reads: Option<String>,
-        /// The replica set's `settings`; what is absent is as the server has it.
-        #[serde(default)]
-        settings: BTreeMap<String, u64>,
-    },
-    /// That of NATS, with JetStream.
-    Nats {
-        /// Its port for clients.
-        port: u16,
-        /// Its port for monitoring, where a node says by itself whether it leads.
-        monitoring: u16,
-    },
-    /// That of PostgreSQL, for the user and the database `postgres`, without a password.
-    Postgres {
-        /// Its port.
-        port: u16,
-    },
-    /// The HTTP API of RabbitMQ's management plugin, for one quorum queue and the user `guest`.
-    Rabbitmq {
-        /// Its port.
-        management: u16,
     },
     /// That of Redis.
     Redis {
@@ -103,25 +72,49 @@ pub enum Protocol {
         #[serde(default)]
         sentinel: Option<u16>,
     },
-    /// That of ZooKeeper.
-    Zookeeper {
-        /// Its port for clients.
-        port: u16,
-        /// Clients acquire, hold and release one lock, in sessions that last so long without a sign of life; absent: they read and
-        /// write keys.
-        #[serde(default)]
-        lock_session_ms: Option<u64>,
-    },
+    /// Whatever an external client program speaks.
+    Adapter(AdapterConfig),
+}
+
+/// A client program that reads operations and writes their outcomes as JSON lines.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AdapterConfig {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The command that installs its dependencies. It is quoted if the adapter does not start.
+    pub install: String,
+    /// Its working directory, relative to the subject file. The default is the directory of that file.
+    pub directory: Option<PathBuf>,
+    /// Which operations it gets.
+    #[serde(default)]
+    pub model: Model,
+    /// If set, clients acquire and release one lock, in sessions that expire after this many milliseconds of silence.
+    pub lock_session_ms: Option<u64>,
+    /// Passed to the adapter unchanged.
+    #[serde(default)]
+    pub settings: serde_json::Map<String, serde_json::Value>,
+}
+
+/// The data type that a store implements.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Model {
+    /// Keys with get, put, delete and compare-and-set.
+    #[default]
+    Kv,
+    /// One FIFO queue.
+    Queue,
 }
 
 impl Protocol {
-    /// How long the sessions of clients last that want a lock, if that is what they want.
+    /// The session timeout, if clients contend for a lock.
     pub fn lock_session(&self) -> Option<Duration> {
         match self {
-            Protocol::Etcd { lock_session_ms, .. } | Protocol::Zookeeper { lock_session_ms, .. } => {
+            Protocol::Etcd { lock_session_ms, .. } | Protocol::Adapter(AdapterConfig { lock_session_ms, .. }) => {
                 lock_session_ms.map(Duration::from_millis)
             }
-            _ => None,
+            Protocol::Redis { .. } => None,
         }
     }
 }
@@ -165,49 +158,24 @@ pub struct SubjectError {
 }
 
 /// The subjects that the binary carries, as (name, TOML text).
-pub fn embedded() -> &'static [(&'static str, &'static str)] {
-    macro_rules! embed {
-        ($($name:literal),*) => {
-            &[$(($name, include_str!(concat!("../../../sims/subjects/", $name, ".toml")))),*]
-        };
-    }
-    embed![
-        "etcd",
-        "etcd-local-reads",
-        "etcd-lock",
-        "etcd-pre-vote",
-        "mongodb",
-        "mongodb-defaults",
-        "mongodb-defaults-w1",
-        "mongodb-linearizable",
-        "mongodb-w1",
-        "nats",
-        "nats-alone",
-        "nats-always",
-        "postgres",
-        "postgres-async",
-        "rabbitmq",
-        "redis",
-        "redis-always",
-        "redis-everysec",
-        "redis-sentinel",
-        "redis-sentinel-min-replicas",
-        "zookeeper",
-        "zookeeper-lock"
-    ]
-}
+const EMBEDDED: &[(&str, &str)] = embed!("subjects", ".toml":
+    "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
+    "mongodb", "mongodb-defaults", "mongodb-defaults-w1", "mongodb-linearizable", "mongodb-w1",
+    "nats", "nats-alone", "nats-always", "postgres", "postgres-async", "rabbitmq",
+    "redis", "redis-always", "redis-everysec", "redis-sentinel", "redis-sentinel-min-replicas",
+    "zookeeper", "zookeeper-lock");
 
 /// The subject embedded under this name, or else the one in the file at this path.
 ///
 /// # Errors
 /// If there is neither, or the file cannot be used.
 pub fn load(name_or_path: &str) -> Result<Subject, SubjectError> {
-    if let Some((name, text)) = embedded().iter().find(|(name, _)| *name == name_or_path) {
-        return Subject::parse(&format!("sims/subjects/{name}.toml"), text);
+    if let Some((name, text)) = EMBEDDED.iter().find(|(name, _)| *name == name_or_path) {
+        return Subject::parse(&format!("{name}.toml"), text);
     }
     let refused = |problem: String| SubjectError { file: name_or_path.to_owned(), problem };
     if !Path::new(name_or_path).exists() {
-        let names: Vec<&str> = embedded().iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = EMBEDDED.iter().map(|(name, _)| *name).collect();
         return Err(refused(format!(
             "there is neither a subject of this name nor such a file; subjects: {}",
             names.join(", ")
@@ -215,7 +183,12 @@ pub fn load(name_or_path: &str) -> Result<Subject, SubjectError> {
     }
     let text = schism::scenario::bounds::read(Path::new(name_or_path))
         .map_err(|error| refused(format!("it cannot be read: {error}")))?;
-    Subject::parse(name_or_path, &text)
+    let mut subject = Subject::parse(name_or_path, &text)?;
+    if let Protocol::Adapter(config) = &mut subject.protocol {
+        let file = std::path::absolute(name_or_path).map_err(|error| refused(error.to_string()))?;
+        config.directory = Some(file.with_file_name(".").join(config.directory.take().unwrap_or_default()));
+    }
+    Ok(subject)
 }
 
 impl Subject {
@@ -232,6 +205,14 @@ impl Subject {
         }
         if subject.process.is_empty() || subject.process.iter().any(|program| program.command.is_empty()) {
             return Err(refused("each [[process]] needs a `command`, and there must be one".to_owned()));
+        }
+        if let Protocol::Adapter(config) = &subject.protocol {
+            if config.command.is_empty() {
+                return Err(refused("the adapter needs a `command`".to_owned()));
+            }
+            if config.model == Model::Queue && config.lock_session_ms.is_some() {
+                return Err(refused("a queue has no lock: remove `model` or `lock_session_ms`".to_owned()));
+            }
         }
         let plain = |name: &String| !name.is_empty() && !name.contains(['/', '\0']) && name != "." && name != "..";
         if let Some(name) = subject.process.iter().flat_map(|program| program.files.keys()).find(|name| !plain(name)) {
@@ -422,7 +403,7 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
     #[test]
     fn every_embedded_subject_can_be_used_and_is_found_by_its_name() {
         let scenarios: Vec<String> = scenario::catalogue().into_iter().map(|scenario| scenario.name).collect();
-        for (name, _) in embedded() {
+        for (name, _) in EMBEDDED {
             let subject = load(name).expect("it is sound");
             assert_eq!(subject.name, *name);
             let strange: Vec<_> = subject.expect.keys().filter(|name| !scenarios.contains(name)).collect();

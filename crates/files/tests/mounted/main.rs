@@ -1,4 +1,4 @@
-//! What programs see of a disk whose power goes. Skipped, with the reason, where this user may not mount.
+//! What programs see of a disk whose power goes. Run with `--include-ignored`.
 #![cfg(target_os = "linux")]
 
 use std::process::{Command, Output};
@@ -12,42 +12,36 @@ fn program(folder: &TempDir, options: &[&str], commands: &[&str]) -> Command {
     command
 }
 
-/// Runs commands in the disk's folder, and returns what they said; `None` if nothing can be mounted here.
-fn run(options: &[&str], commands: &[&str]) -> Option<String> {
+/// Runs commands in the disk's folder, and returns what they said.
+fn run(options: &[&str], commands: &[&str]) -> String {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().display();
     let inside: Vec<String> = commands.iter().map(|command| format!("cd {path} && {command}")).collect();
     let inside: Vec<&str> = inside.iter().map(String::as_str).collect();
     let Output { status, stdout, stderr } = program(&folder, options, &inside).output().unwrap();
     let complaint = String::from_utf8_lossy(&stderr);
-    if complaint.contains("/dev/fuse") || complaint.contains("unshare") || complaint.contains("cannot be mounted") {
-        eprintln!("skipped: {complaint}");
-        return None;
-    }
     assert!(status.success(), "{complaint}");
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "it is mounted for the commands only");
-    Some(String::from_utf8_lossy(&stdout).into_owned())
+    String::from_utf8_lossy(&stdout).into_owned()
 }
 
 #[test]
+#[ignore = "needs user namespaces and /dev/fuse"]
 fn what_a_program_synced_is_there_after_a_power_loss_and_nothing_else() {
     let write = "\
         yes | head -c 9000 > plain; yes | dd of=synced conv=fsync bs=9000 count=1 iflag=fullblock;
         yes | dd of=each-write oflag=dsync bs=3000 count=3 iflag=fullblock;
         yes | dd of=direct oflag=direct bs=4096 count=2 iflag=fullblock;
         yes | dd of=direct-synced oflag=direct,dsync bs=4096 count=2 iflag=fullblock; sync .; echo late > late";
-    let Some(left) = run(&[], &[write, "wc -c *"]) else { return };
+    let left = run(&[], &[write, "wc -c *"]);
     let sizes: Vec<&str> = left.split_whitespace().collect();
     let expected = "0 direct 8192 direct-synced 9000 each-write 0 plain 9000 synced 26192 total";
     assert_eq!(sizes.join(" "), expected);
 }
 
 #[test]
+#[ignore = "needs python3, user namespaces and /dev/fuse"]
 fn memory_shared_with_a_file_is_durable_once_it_is_synced() {
-    if Command::new("python3").arg("-V").output().is_err() {
-        eprintln!("skipped: there is no python3");
-        return;
-    }
     let write = "python3 -c '
 import mmap, os
 for name in \"synced\", \"not\":
@@ -56,15 +50,12 @@ for name in \"synced\", \"not\":
     memory[3000:3003] = b\"new\"
     if name == \"synced\": memory.flush()
 os.kill(os.getpid(), 9)' || true";
-    let Some(left) =
-        run(&["--loss", "posix"], &["true", &format!("{write}; sync ."), "grep -c new synced not || true"])
-    else {
-        return;
-    };
+    let left = run(&["--loss", "posix"], &["true", &format!("{write}; sync ."), "grep -c new synced not || true"]);
     assert_eq!(left, "synced:1\nnot:0\n");
 }
 
 #[test]
+#[ignore = "needs user namespaces and /dev/fuse"]
 fn nothing_is_left_when_the_program_is_killed() {
     let folder = tempfile::tempdir().unwrap();
     let seconds = format!("98{}", std::process::id());
@@ -85,11 +76,7 @@ fn nothing_is_left_when_the_program_is_killed() {
             }
         })
     };
-    if !within(2) {
-        assert!(child.try_wait().unwrap().is_some(), "it did not come up");
-        eprintln!("skipped: it cannot be mounted here");
-        return;
-    }
+    assert!(within(2), "it did not come up");
     child.kill().unwrap();
     child.wait().unwrap();
     assert!(within(0), "its processes are still there");

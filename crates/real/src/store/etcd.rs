@@ -1,40 +1,65 @@
 //! etcd's version 3, through the JSON gateway that each server has.
 
-use super::http::{Clients, Connection, connect, post};
 use super::locks::{Answer, Lease, Wish};
 use super::{Asking, Done, Local, Networks, Store, Trouble, View};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
 use hyper::Request;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
 use schism::kv::{Key, Op, Response, Value};
 use schism::trace::{HostId, Role};
 use serde_json::{Value as Json, json};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+type Connection = SendRequest<Full<Bytes>>;
+
 /// Clients of etcd.
 pub struct Etcd {
-    clients: Clients,
+    networks: Arc<Networks>,
+    port: u16,
     local_reads: bool,
+    /// Connections without an outstanding request, by client and node.
+    idle: RefCell<BTreeMap<(u32, HostId), Connection>>,
 }
 
 impl Etcd {
     /// Clients without a connection yet.
     pub fn new(networks: Arc<Networks>, port: u16, local_reads: bool) -> Etcd {
-        Etcd { clients: Clients::new(networks, port), local_reads }
+        Etcd { networks, port, local_reads, idle: RefCell::default() }
+    }
+
+    async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
+        let stream = self.networks.dial(from, to, self.port).await?;
+        let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        // The task ends with the connection, and its errors surface in requests.
+        tokio::task::spawn_local(driver);
+        Ok(connection)
     }
 
     async fn ask(&self, asking: &Asking) -> Result<Done, Trouble> {
+        let idle = self.idle.borrow_mut().remove(&(asking.by, asking.node));
+        let mut connection = match idle.filter(|connection| !connection.is_closed()) {
+            Some(connection) => connection,
+            None => self.connect(asking.client, asking.node).await.map_err(|_| Trouble::Refused)?,
+        };
+        asking.is_sent.set(true);
         let (path, body) = request(&asking.op, self.local_reads);
-        let answer = self.clients.ask(asking, Request::post(path), &body).await?;
+        let answer = post(&mut connection, path, &body).await.map_err(|_| Trouble::Unknown)?;
+        self.idle.borrow_mut().insert((asking.by, asking.node), connection);
         let (outcome, term) = outcome(&asking.op, &answer).ok_or(Trouble::Unknown)?;
         Ok(Done { outcome, by: asking.node, term })
     }
 
     async fn status(&self, node: HostId) -> io::Result<View> {
-        let mut connection = self.clients.connect_at(node).await?;
+        let mut connection = self.connect(node, node).await?;
         let answer = post(&mut connection, "/v3/maintenance/status", &json!({})).await?;
         view(&answer).ok_or_else(|| io::Error::other("no status of etcd"))
     }
@@ -47,6 +72,34 @@ impl Store for Etcd {
 
     fn look<'a>(&'a self, node: HostId) -> Local<'a, io::Result<View>> {
         Box::pin(self.status(node))
+    }
+
+    fn open(&self, from: HostId, to: HostId, length: Duration) -> Local<'_, io::Result<(Box<dyn Lease>, Instant)>> {
+        Box::pin(async move {
+            let mut connection = self.connect(from, to).await?;
+            let asked = Instant::now();
+            let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": length.as_secs() })).await?;
+            let length = number(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
+            let length = Duration::from_secs(length);
+            let session: Box<dyn Lease> = Box::new(Session { connection, id: granted["ID"].clone(), length });
+            Ok((session, asked + length))
+        })
+    }
+}
+
+/// Posts a request. Any status but success is an error.
+async fn post(connection: &mut Connection, path: &str, body: &Json) -> io::Result<Json> {
+    let request = Request::post(path)
+        .header("host", "store")
+        .header("content-type", "application/json")
+        .body(Full::new(Bytes::from(body.to_string())))
+        .map_err(io::Error::other)?;
+    let response = connection.send_request(request).await.map_err(io::Error::other)?;
+    let status = response.status();
+    let body = response.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
+    match status.is_success() {
+        true => Ok(serde_json::from_slice(&body)?),
+        false => Err(io::Error::other(format!("{status}: {}", String::from_utf8_lossy(&body)))),
     }
 }
 
@@ -112,32 +165,13 @@ fn view(status: &Json) -> Option<View> {
 }
 
 /// A lease, which is etcd's session of somebody who wants the lock. The lock is a key that is gone with the lease of who made it.
-pub struct Session {
+struct Session {
     connection: Connection,
     id: Json,
     length: Duration,
 }
 
 impl Session {
-    /// Gets a lease of this length.
-    ///
-    /// # Errors
-    /// When the node does not answer.
-    pub async fn open(
-        networks: &Networks,
-        from: HostId,
-        to: HostId,
-        port: u16,
-        length: Duration,
-    ) -> io::Result<(Session, Instant)> {
-        let mut connection = connect(networks, from, to, port).await?;
-        let asked = Instant::now();
-        let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": length.as_secs() })).await?;
-        let length = number(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
-        let length = Duration::from_secs(length);
-        Ok((Session { connection, id: granted["ID"].clone(), length }, asked + length))
-    }
-
     /// Until when its holder may count on it: from before he asked.
     async fn renew(&mut self) -> io::Result<Instant> {
         let asked = Instant::now();

@@ -3,8 +3,7 @@
 //! The clients of a site are one contender: an application server that wants the lock whenever one of them writes, and lets it go when
 //! one reads. What it believes is recorded as of a primary (`Role`, `Leased`), so that `crates/check/src/leases.rs` judges both.
 
-use super::{Asking, Done, Local, Networks, Store, Trouble, View};
-use crate::subject::Protocol;
+use super::{Asking, Done, Local, Store, Trouble};
 use schism::host::fabric::Fabric;
 use schism::kv::Response;
 use schism::trace::{HostId, Role, Scope, What};
@@ -18,7 +17,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 /// What a contender wants of its session.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Wish {
     /// Nothing but that it lasts.
     Renew,
@@ -47,7 +47,6 @@ type Wished = (Wish, oneshot::Sender<bool>);
 
 /// Contenders for one lock.
 pub struct Locks {
-    store: Rc<dyn Store>,
     contenders: Contenders,
     /// Each contender's session.
     sessions: RefCell<BTreeMap<HostId, mpsc::UnboundedSender<Wished>>>,
@@ -55,25 +54,19 @@ pub struct Locks {
 
 #[derive(Clone)]
 struct Contenders {
-    networks: Arc<Networks>,
+    store: Rc<dyn Store>,
     fabric: Arc<Fabric>,
-    protocol: Protocol,
     session: Duration,
 }
 
 impl Locks {
     /// Contenders with sessions of this length.
-    pub fn new(
-        store: Rc<dyn Store>,
-        networks: Arc<Networks>,
-        fabric: Arc<Fabric>,
-        protocol: Protocol,
-        session: Duration,
-    ) -> Locks {
-        Locks { store, contenders: Contenders { networks, fabric, protocol, session }, sessions: RefCell::default() }
+    pub fn new(store: Rc<dyn Store>, fabric: Arc<Fabric>, session: Duration) -> Locks {
+        Locks { contenders: Contenders { store, fabric, session }, sessions: RefCell::default() }
     }
 
-    async fn ask(&self, asking: &Asking) -> Result<Done, Trouble> {
+    /// Acquires the lock for a write, and releases it for a read.
+    pub async fn perform(&self, asking: &Asking) -> Result<Done, Trouble> {
         let wish = if asking.op.is_write() { Wish::Acquire } else { Wish::Release };
         let known = self.sessions.borrow().get(&asking.client).filter(|session| !session.is_closed()).cloned();
         let session = known.unwrap_or_else(|| {
@@ -96,20 +89,10 @@ impl Locks {
     }
 }
 
-impl Store for Locks {
-    fn perform<'a>(&'a self, asking: &'a Asking) -> Local<'a, Result<Done, Trouble>> {
-        Box::pin(self.ask(asking))
-    }
-
-    fn look<'a>(&'a self, node: HostId) -> Local<'a, io::Result<View>> {
-        self.store.look(node)
-    }
-}
-
 impl Contenders {
     /// One session of a contender at a node, from its beginning until it is lost.
     async fn contend(self, host: HostId, node: HostId, mut wishes: mpsc::UnboundedReceiver<Wished>) {
-        let opened = super::lease(&self.protocol, &self.networks, host, node, self.session);
+        let opened = self.store.open(host, node, self.session);
         let Ok(Ok((mut lease, mut until))) = tokio::time::timeout(self.session, opened).await else { return };
         let (mut holds, mut renew_at) = (false, Instant::now() + self.session / 3);
         self.count_on(host, node, until);

@@ -3,30 +3,26 @@
 //! A [`Store`] is one protocol. The clients of the testbed ([`schism::clients`]) follow their scripts and write the
 //! history; a store sends one operation at a time, and says what it knows of the outcome.
 
-mod bson;
+mod adapter;
 mod etcd;
-mod http;
 mod locks;
-mod mongo;
-mod nats;
-mod postgres;
-mod rabbitmq;
 mod redis;
-mod zookeeper;
 
 use super::namespace::Networks;
 use super::subject::Protocol;
-use locks::Lease;
+use crate::error::RealError;
+use locks::{Lease, Locks};
+use schism::fault::fold::Topology;
 use schism::host::Host;
 use schism::host::fabric::Fabric;
 use schism::kv::{Op, Response};
 use schism::systems::protocol::Reply;
 use schism::systems::{Answering, Attempt, Attempted, Cluster, Process};
 use schism::trace::{HostId, Role};
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::future::Future;
 use std::io;
+use std::path::Path;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -46,38 +42,10 @@ pub struct Asking {
     pub node: HostId,
     /// What it asks for.
     pub op: Op,
+    /// How long the client waits.
+    pub timeout: Duration,
     /// Whether the operation may have reached a node: set before the first byte of it is written.
     pub is_sent: Cell<bool>,
-}
-
-/// The connections on which nobody waits for an answer, by client and node: each client keeps one for its next request.
-pub struct Idle<C> {
-    connections: RefCell<BTreeMap<(u32, HostId), C>>,
-    is_open: fn(&C) -> bool,
-}
-
-impl<C> Idle<C> {
-    /// No connection yet. `is_open` says whether a kept one can be used.
-    pub fn new(is_open: fn(&C) -> bool) -> Idle<C> {
-        Idle { connections: RefCell::default(), is_open }
-    }
-
-    /// The client's connection, or a new one. From here on the operation may take effect.
-    pub async fn take(&self, asking: &Asking, connect: impl Future<Output = io::Result<C>>) -> Result<C, Trouble> {
-        let idle = self.connections.borrow_mut().remove(&(asking.by, asking.node)).filter(self.is_open);
-        let connection = match idle {
-            Some(connection) => connection,
-            // A server that starts, recovers or stops answers with an error.
-            None => connect.await.map_err(|_| Trouble::Refused)?,
-        };
-        asking.is_sent.set(true);
-        Ok(connection)
-    }
-
-    /// Keeps a connection on which the answer has come.
-    pub fn keep(&self, asking: &Asking, connection: C) {
-        self.connections.borrow_mut().insert((asking.by, asking.node), connection);
-    }
 }
 
 /// An operation that took effect.
@@ -118,50 +86,55 @@ pub trait Store {
 
     /// Asks a node, from its own host, what it is.
     fn look<'a>(&'a self, node: HostId) -> Local<'a, io::Result<View>>;
-}
 
-/// The client of this protocol, for a cluster of so many nodes. What contenders for a lock believe is recorded in `fabric`.
-pub fn store(protocol: &Protocol, networks: Arc<Networks>, fabric: &Arc<Fabric>, nodes: usize) -> Rc<dyn Store> {
-    let store: Rc<dyn Store> = match *protocol {
-        Protocol::Etcd { port, local_reads, .. } => Rc::new(etcd::Etcd::new(networks.clone(), port, local_reads)),
-        Protocol::Mongo { port, writes, ref reads, ref settings } => {
-            Rc::new(mongo::Mongo::new(networks.clone(), port, nodes, writes, reads.clone(), settings.clone()))
-        }
-        Protocol::Nats { port, monitoring } => Rc::new(nats::Nats::new(networks.clone(), port, monitoring, nodes)),
-        Protocol::Postgres { port } => Rc::new(postgres::Postgres::new(networks.clone(), port)),
-        Protocol::Rabbitmq { management } => Rc::new(rabbitmq::RabbitMq::new(networks.clone(), management, nodes)),
-        Protocol::Redis { port, sentinel } => Rc::new(redis::Redis::new(networks.clone(), port, sentinel, nodes)),
-        Protocol::Zookeeper { port, .. } => Rc::new(zookeeper::ZooKeeper::new(networks.clone(), port)),
-    };
-    match protocol.lock_session() {
-        Some(session) => Rc::new(locks::Locks::new(store, networks, fabric.clone(), protocol.clone(), session)),
-        None => store,
+    /// Opens a lock session of this length from a client host to a node, and also returns until when it is valid.
+    fn open(&self, _from: HostId, _to: HostId, _length: Duration) -> Local<'_, io::Result<(Box<dyn Lease>, Instant)>> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
+
+    /// Returns an error if the client itself has failed. The run then has no verdict.
+    fn check(&self) -> Result<(), RealError> {
+        Ok(())
+    }
+
+    /// Verifies at the end of a run that the client itself still works.
+    fn finish(&self) -> Local<'_, Result<(), RealError>> {
+        Box::pin(async { Ok(()) })
     }
 }
 
-/// Opens a session for a contender on `from` at the node `to`; beside it, until when it may count on it.
-async fn lease(
+/// Starts the client of a protocol. Adapters get the `directory` for their files, and the clients' attempt timeout.
+pub async fn start(
     protocol: &Protocol,
-    networks: &Networks,
-    from: HostId,
-    to: HostId,
-    length: Duration,
-) -> io::Result<(Box<dyn Lease>, Instant)> {
+    topology: &Topology,
+    networks: &Arc<Networks>,
+    directory: &Path,
+    timeout_ms: u64,
+) -> Result<Rc<dyn Store>, RealError> {
     Ok(match *protocol {
-        Protocol::Etcd { port, .. } => {
-            let (session, until) = etcd::Session::open(networks, from, to, port, length).await?;
-            (Box::new(session), until)
+        Protocol::Etcd { port, local_reads, .. } => Rc::new(etcd::Etcd::new(networks.clone(), port, local_reads)),
+        Protocol::Redis { port, sentinel } => {
+            Rc::new(redis::Redis::new(networks.clone(), port, sentinel, topology.nodes))
         }
-        Protocol::Zookeeper { port, .. } => {
-            let (session, until) = zookeeper::Session::open(networks, from, to, port, length).await?;
-            (Box::new(session), until)
+        Protocol::Adapter(ref config) => {
+            Rc::new(adapter::Adapters::start(config, topology, networks, directory, timeout_ms).await?)
         }
-        _ => return Err(io::ErrorKind::Unsupported.into()),
     })
 }
 
 /// A store whose nodes are other people's processes, as its clients see it.
-pub struct Foreign(pub Rc<dyn Store>);
+pub struct Foreign {
+    store: Rc<dyn Store>,
+    locks: Option<Locks>,
+}
+
+impl Foreign {
+    /// With a `lock_session`, clients contend for a lock instead of reading and writing keys.
+    pub fn new(store: Rc<dyn Store>, fabric: &Arc<Fabric>, lock_session: Option<Duration>) -> Foreign {
+        let locks = lock_session.map(|session| Locks::new(store.clone(), fabric.clone(), session));
+        Foreign { store, locks }
+    }
+}
 
 impl Cluster for Foreign {
     fn process(&self, _host: Host) -> Process {
@@ -171,8 +144,12 @@ impl Cluster for Foreign {
     fn attempt<'a>(&'a self, attempt: Attempt<'a>) -> Answering<'a> {
         Box::pin(async move {
             let Attempt { client, node, command, by, timeout, .. } = attempt;
-            let asking = Asking { by, client: client.id(), node, op: command.op, is_sent: Cell::new(false) };
-            let reply = match tokio::time::timeout(timeout, self.0.perform(&asking)).await {
+            let asking = Asking { by, client: client.id(), node, op: command.op, timeout, is_sent: Cell::new(false) };
+            let performed = match &self.locks {
+                Some(locks) => Box::pin(locks.perform(&asking)),
+                None => self.store.perform(&asking),
+            };
+            let reply = match tokio::time::timeout(timeout, performed).await {
                 Ok(Ok(Done { outcome, by, term })) => Reply::Ok { outcome, acknowledged_by: by, term },
                 Ok(Err(Trouble::Unknown)) => Reply::Unknown,
                 Ok(Err(Trouble::Refused)) => Reply::Refused { hint: None },

@@ -1,6 +1,8 @@
-//! Runs on real processes: short ones, of our own systems, where this machine allows them.
+//! Runs on real processes: short ones. Those that need privileges run with `--include-ignored`.
 
 #![cfg(target_os = "linux")]
+
+mod adapter;
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -64,33 +66,9 @@ fn said(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).replace('\u{2502}', " ").split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Why no run can be made on this machine, if so.
-fn impossible() -> Option<String> {
-    if let Err(error) = std::fs::File::options().read(true).write(true).open("/dev/net/tun") {
-        return Some(format!("/dev/net/tun: {error}"));
-    }
-    let mut unshare = Command::new("unshare");
-    let made = unshare.args(["--user", "--map-root-user", "--pid", "--fork", "--mount-proc", "--net", "ip", "link"]);
-    match made.output() {
-        Err(error) => Some(format!("unshare: {error}")),
-        Ok(done) if !done.status.success() => Some(String::from_utf8_lossy(&done.stderr).trim().to_owned()),
-        Ok(_) => None,
-    }
-}
-
-fn is_possible() -> bool {
-    let why = impossible();
-    if let Some(why) = &why {
-        eprintln!("skipped: {why}");
-    }
-    why.is_none()
-}
-
 #[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
 fn a_cut_on_a_real_kernel_divides_two_primaries() {
-    if !is_possible() {
-        return;
-    }
     let folder = folder();
     let arguments = "real cut.toml --subject dual-primary --seed 1 --html page.html --format json";
     let ran = command(&folder, arguments).output().unwrap();
@@ -104,7 +82,7 @@ fn a_cut_on_a_real_kernel_divides_two_primaries() {
 }
 
 #[test]
-fn a_table_says_what_each_fault_cost() {
+fn a_table_needs_a_scenario_with_faults() {
     let folder = folder();
     let calm = CUT.split_once("[[faults]]").unwrap().0;
     std::fs::write(folder.path().join("calm.toml"), calm).unwrap();
@@ -114,9 +92,12 @@ fn a_table_says_what_each_fault_cost() {
         "{}",
         said(&refused)
     );
-    if !is_possible() {
-        return;
-    }
+}
+
+#[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
+fn a_table_says_what_each_fault_costs() {
+    let folder = folder();
     let ran =
         command(&folder, "real compare cut.toml --subjects dual-primary --seeds 1 --format json").output().unwrap();
     let row: Value = serde_json::from_slice(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {}", said(&ran)));
@@ -125,14 +106,8 @@ fn a_table_says_what_each_fault_cost() {
 }
 
 #[test]
+#[ignore = "needs user namespaces, /dev/net/tun and /dev/fuse"]
 fn a_power_failure_takes_what_a_node_had_only_in_its_kernel() {
-    if !is_possible() {
-        return;
-    }
-    if let Err(error) = std::fs::File::options().read(true).write(true).open("/dev/fuse") {
-        eprintln!("skipped: /dev/fuse: {error}");
-        return;
-    }
     let folder = folder();
     let (before, _) = CUT.split_once("[[faults]]").unwrap();
     let fault = "[[faults]]\nat_ms = 2500\nfor_ms = 500\nfault = \"power_loss\"\ntarget = ";
@@ -194,10 +169,8 @@ fn grown(child: &Child) -> Vec<(u32, String)> {
 }
 
 #[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
 fn whichever_process_is_killed_all_others_end() {
-    if !is_possible() {
-        return;
-    }
     let folder = folder();
     for victim in 0..6 {
         let mut command = command(&folder, "real cut.toml --subject dual-primary");
@@ -219,22 +192,25 @@ fn whichever_process_is_killed_all_others_end() {
     }
 }
 
+/// Asserts that a run of `subject` ends with this exit code and message. `text` is the content of `mine.toml`.
+fn assert_refused(subject: &str, text: &str, code: i32, why: &str) {
+    let folder = folder();
+    std::fs::write(folder.path().join("mine.toml"), text).unwrap();
+    let ran = command(&folder, &format!("real cut.toml --subject {subject}")).output().unwrap();
+    assert!(ran.status.code() == Some(code) && said(&ran).contains(why), "{}", said(&ran));
+}
+
 #[test]
 fn a_subject_that_cannot_be_used_is_refused_before_anything_runs() {
-    let folder = folder();
-    let refused = |subject: &str, code: i32, why: &str| {
-        let ran = command(&folder, &format!("real cut.toml --subject {subject}")).output().unwrap();
-        assert!(ran.status.code() == Some(code) && said(&ran).contains(why), "{}", said(&ran));
-    };
-    let write = |text: &str| std::fs::write(folder.path().join("mine.toml"), text).unwrap();
-    refused("etdc", 65, "subjects: etcd, etcd-local-reads, ");
-    write("version = 1\nname = \"mine\"\ntitel = \"\"\n");
-    refused("mine.toml", 65, "mine.toml: TOML parse error at line 3");
-    if is_possible() {
-        write(
-            "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\
-             protocol = { speaks = \"redis\", port = 1 }\n[[process]]\ncommand = [\"no-such-program\"]\n",
-        );
-        refused("mine.toml", 70, "there is no program `no-such-program`, which mine needs: make it");
-    }
+    assert_refused("etdc", "", 65, "subjects: etcd, etcd-local-reads, ");
+    let typo = "version = 1\nname = \"mine\"\ntitel = \"\"\n";
+    assert_refused("mine.toml", typo, 65, "mine.toml: TOML parse error at line 3");
+}
+
+#[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
+fn a_missing_program_is_reported_with_its_install_line() {
+    let subject = "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\
+                   protocol = { speaks = \"redis\", port = 1 }\n[[process]]\ncommand = [\"no-such-program\"]\n";
+    assert_refused("mine.toml", subject, 70, "there is no program `no-such-program`, which mine needs: make it");
 }

@@ -1,0 +1,116 @@
+"""MongoDB through PyMongo: one document per key, in a replica set that the first node initiates.
+
+Settings: `port`, and optionally `w`, `read_concern` and `replica_set` (the set's `settings` document).
+"""
+
+import contextlib
+import threading
+
+from pymongo import MongoClient, errors, monitoring
+from pymongo.read_concern import ReadConcern
+from pymongo.write_concern import WriteConcern
+
+from schism_adapter import TIMEOUT_S, Refused, serve
+
+REPLICA_SET = "schism"
+# The server was not primary and did nothing. Other errors, such as 11602 on stepping down, may follow the write.
+NOT_PRIMARY = {10058, 10107, 13435}
+# The history must show each attempt, so the driver must not retry.
+OPTIONS = {"retryWrites": False, "retryReads": False, "socketTimeoutMS": TIMEOUT_S * 1000}
+
+
+class LastServer(monitoring.CommandListener, threading.local):
+    """The server to which this thread sent its last command."""
+
+    def started(self, event):
+        self.address = event.connection_id[0]
+
+    def succeeded(self, event):
+        pass
+
+    def failed(self, event):
+        pass
+
+
+class Client:
+    """Follows the primary, as an application does. A direct connection would also read from a secondary."""
+
+    driver, driver_lock, last_server = None, threading.Lock(), LastServer()
+
+    def __init__(self, _node, config):
+        settings = config.settings
+        with Client.driver_lock:
+            if Client.driver is None:
+                Client.driver = MongoClient(
+                    config.nodes,
+                    settings["port"],
+                    replicaSet=REPLICA_SET,
+                    serverSelectionTimeoutMS=int(config.timeout_s * 500),
+                    event_listeners=[Client.last_server],
+                    **OPTIONS,
+                )
+        self.keys = Client.driver.schism.get_collection(
+            "kv", write_concern=WriteConcern(settings.get("w")), read_concern=ReadConcern(settings.get("read_concern"))
+        )
+
+    @contextlib.contextmanager
+    def command(self):
+        try:
+            yield
+        except errors.ServerSelectionTimeoutError as error:
+            raise Refused("no primary") from error
+        except errors.NotPrimaryError as error:
+            if (error.details or {}).get("code") in NOT_PRIMARY:
+                raise Refused("not primary") from error
+            raise
+        self.node = Client.last_server.address
+
+    def get(self, key):
+        with self.command():
+            return (self.keys.find_one({"_id": key}) or {}).get("v")
+
+    def put(self, key, value):
+        with self.command():
+            self.keys.replace_one({"_id": key}, {"v": value}, upsert=True)
+
+    def delete(self, key):
+        with self.command():
+            self.keys.delete_one({"_id": key})
+
+    def cas(self, key, expected, value):
+        with self.command():
+            if expected is not None:
+                change = [{"$set": {"v": {"$cond": [{"$eq": ["$v", expected]}, value, "$v"]}}}]
+                return (self.keys.find_one_and_update({"_id": key}, change) or {}).get("v")
+            while True:
+                with contextlib.suppress(errors.DuplicateKeyError):
+                    self.keys.insert_one({"_id": key, "v": value})
+                    return None
+                if (found := self.get(key)) is not None:
+                    return found
+
+    def close(self):
+        pass
+
+
+class Monitor:
+    def __init__(self, node, config):
+        self.config, self.is_first = config, node == config.nodes[0]
+        self.driver = MongoClient(
+            node, config.settings["port"], directConnection=True, serverSelectionTimeoutMS=200, **OPTIONS
+        )
+
+    def status(self):
+        hello, settings = self.driver.admin.command("hello"), self.config.settings
+        if self.is_first and "setName" not in hello:
+            members = [{"_id": i, "host": f"{node}:{settings['port']}"} for i, node in enumerate(self.config.nodes)]
+            replica_set = {"_id": REPLICA_SET, "members": members, "settings": settings.get("replica_set", {})}
+            self.driver.admin.command("replSetInitiate", replica_set)
+        is_primary = hello.get("isWritablePrimary", False)
+        return {"leader": is_primary, "ready": is_primary or hello.get("secondary", False)}
+
+    def close(self):
+        self.driver.close()
+
+
+serve(Client, Monitor, [errors.PyMongoError])

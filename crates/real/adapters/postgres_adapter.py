@@ -1,0 +1,57 @@
+"""PostgreSQL through psycopg: one table of keys and values, one transaction per statement. psycopg never retries."""
+
+import psycopg
+
+from schism_adapter import TIMEOUT_S, serve
+
+
+class Client:
+    def __init__(self, node, config):
+        self.connection = psycopg.connect(
+            host=node,
+            port=config.settings["port"],
+            user="postgres",
+            autocommit=True,
+            connect_timeout=TIMEOUT_S,
+            tcp_user_timeout=TIMEOUT_S * 1000,
+        )
+        self.execute = self.connection.execute
+
+    def get(self, key):
+        row = self.execute("SELECT v FROM kv WHERE k = %s", [key]).fetchone()
+        return row[0] if row else None
+
+    def put(self, key, value):
+        self.execute("INSERT INTO kv VALUES (%s, %s) ON CONFLICT (k) DO UPDATE SET v = excluded.v", [key, value])
+
+    def delete(self, key):
+        self.execute("DELETE FROM kv WHERE k = %s", [key])
+
+    def cas(self, key, expected, value):
+        while True:
+            if expected is None:
+                cursor = self.execute("INSERT INTO kv VALUES (%s, %s) ON CONFLICT DO NOTHING", [key, value])
+            else:
+                cursor = self.execute("UPDATE kv SET v = %s WHERE k = %s AND v = %s", [value, key, expected])
+            if cursor.rowcount:
+                return expected
+            # If the key has changed to the expected value in between, try again.
+            if (found := self.get(key)) != expected:
+                return found
+
+    def close(self):
+        self.connection.close()
+
+
+class Monitor(Client):
+    has_table = False
+
+    def status(self):
+        (is_replica,) = self.execute("SELECT pg_is_in_recovery()").fetchone()
+        if not is_replica and not Monitor.has_table:
+            self.execute("CREATE TABLE IF NOT EXISTS kv (k text PRIMARY KEY, v bigint)")
+            Monitor.has_table = True
+        return {"leader": not is_replica, "ready": True}
+
+
+serve(Client, Monitor, [psycopg.Error])

@@ -1,0 +1,63 @@
+"""RabbitMQ through pika: one quorum queue, with publisher confirms. pika never retries.
+
+A message is acknowledged on delivery: no client gets it twice, and it is gone if the response is lost.
+"""
+
+import base64
+
+import pika
+
+from schism_adapter import TIMEOUT_S, Refused, http_json, serve
+
+QUEUE = "schism"
+HEADERS = {"authorization": "Basic " + base64.b64encode(b"guest:guest").decode(), "content-type": "application/json"}
+
+
+class Client:
+    def __init__(self, node, config):
+        # An idle blocking connection sends no heartbeats, so TCP has to detect a dead peer.
+        tcp_options = {"TCP_USER_TIMEOUT": TIMEOUT_S * 1000}
+        parameters = pika.ConnectionParameters(node, config.settings["port"], heartbeat=0, tcp_options=tcp_options)
+        self.connection = pika.BlockingConnection(parameters)
+        self.channel = self.connection.channel()
+        self.channel.confirm_delivery()
+
+    def enqueue(self, value):
+        persistent = pika.BasicProperties(delivery_mode=2)
+        try:
+            self.channel.basic_publish("", QUEUE, str(value), persistent, mandatory=True)
+        except pika.exceptions.UnroutableError as error:
+            raise Refused("no such queue") from error
+
+    def dequeue(self):
+        method, _, body = self.channel.basic_get(QUEUE, auto_ack=True)
+        return int(body) if method else None
+
+    def close(self):
+        self.connection.close()
+
+
+class Monitor:
+    """Uses the management plugin, because AMQP does not say which node leads a queue."""
+
+    def __init__(self, node, config):
+        self.node, self.config = node, config
+
+    def api(self, path, method="GET", body=None):
+        return http_json(self.node, self.config.settings["management_port"], f"/api/{path}", method, body, HEADERS)
+
+    def status(self):
+        nodes = self.config.nodes
+        for queue in self.api("queues"):
+            online = queue.get("online") or []
+            return {"leader": queue.get("leader") == f"rabbit@{self.node}", "ready": len(online) == len(nodes)}
+        # The queue is placed on the nodes that have joined when it is declared.
+        if self.node == nodes[0] and sum(bool(node.get("running")) for node in self.api("nodes")) == len(nodes):
+            self.api(f"queues/%2F/{QUEUE}", "PUT", {"durable": True, "arguments": {"x-queue-type": "quorum"}})
+        return {"leader": False, "ready": False}
+
+    def close(self):
+        pass
+
+
+serve(Client, Monitor, [pika.exceptions.AMQPError, pika.adapters.utils.connection_workflow.AMQPConnectorException])

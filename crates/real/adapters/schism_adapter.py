@@ -1,0 +1,150 @@
+"""The adapter protocol of `schism-real` for Python clients. docs/REAL.md specifies the protocol.
+
+An adapter passes two classes to `serve`. Each is constructed with a node's address and the `Config`, and has `close()`:
+
+* the client has `get(key)`, `put(key, value)`, `delete(key)` and `cas(key, expected, value)`, or `enqueue(value)` and
+  `dequeue()`. It may set `self.node` to the address of the node that answered;
+* the monitor has `status()`, which returns a dictionary with `leader`, `ready` and optionally `term`.
+
+An instance serves one request at a time and is closed after an error. Its methods must not repeat a write whose outcome
+is unknown, and must raise an error eventually if the store does not answer.
+"""
+
+import collections
+import contextlib
+import http.client
+import json
+import os
+import sys
+import threading
+import traceback
+
+Config = collections.namedtuple("Config", "nodes timeout_s settings")
+
+# How long a library should wait for the store. The harness has usually given up long before.
+TIMEOUT_S = 10
+
+
+class Refused(Exception):
+    """The operation had no effect and will have none."""
+
+
+def http_json(node, port, path, method="GET", body=None, headers=None):
+    """Calls a monitoring endpoint. Raises OSError unless the call succeeds."""
+    with contextlib.closing(http.client.HTTPConnection(node, port, timeout=TIMEOUT_S)) as connection:
+        try:
+            connection.request(method, path, body and json.dumps(body), headers or {})
+            response = connection.getresponse()
+            text = response.read()
+        except http.client.HTTPException as error:
+            raise OSError(repr(error)) from error
+    if response.status >= 300:
+        raise OSError(f"{path}: status {response.status}")
+    return json.loads(text or "null")
+
+
+def serve(client, monitor, errors=(), session=None):
+    """Answers requests until standard input ends.
+
+    `errors` are the exceptions by which the library reports a failure of the store or the network. They and OSError
+    give `info`. Any other exception is a bug in the adapter and ends it, so that the store is not blamed.
+
+    `session` is needed for locks only. It is constructed with a node, the `Config` and the session timeout in
+    milliseconds, and has `renew()`, `acquire()`, `release()`, `close()` and the attribute `valid_ms`.
+    """
+    server = _Server(client, monitor, session, (OSError, *errors))
+    sys.stdout = sys.stderr  # Keeps stray prints out of the protocol.
+    threading.excepthook = _crash
+    for line in sys.stdin:
+        _spawn(server.respond, json.loads(line))
+    os._exit(0)
+
+
+def _spawn(function, *arguments):
+    threading.Thread(target=function, args=arguments, name="adapter", daemon=True).start()
+
+
+def _crash(failure):
+    traceback.print_exception(failure.exc_type, failure.exc_value, failure.exc_traceback)
+    sys.stderr.flush()
+    if failure.thread.name == "adapter":
+        os._exit(1)
+
+
+class _Server:
+    def __init__(self, client, monitor, session, errors):
+        self.client, self.monitor, self.session, self.errors = client, monitor, session, errors
+        self.config = None
+        self.output, self.output_lock = sys.stdout, threading.Lock()
+        self.idle = {}  # (client, node) -> a connection without an outstanding request
+        self.sessions = {}
+
+    def respond(self, request):
+        try:
+            response = {"type": "ok", **self.handle(request)}
+        except Refused as error:
+            response = {"type": "fail", "error": str(error)}
+        except self.errors as error:
+            # A read has no effect, so it is safe to try another node.
+            response = {"type": "fail" if request["f"] == "get" else "info", "error": repr(error)}
+        with self.output_lock:
+            print(json.dumps({"id": request["id"], **response}), file=self.output, flush=True)
+
+    def handle(self, request):
+        if request["f"] == "init":
+            self.config = Config(request["nodes"], request["timeout_ms"] / 1000, request["settings"])
+            return {}
+        if request["f"] == "ping":
+            return {}
+        if "session" in request:
+            return self.in_session(request)
+        slot = (request.get("client"), request["node"])
+        connection = self.idle.pop(slot, None) or self.connect(slot, request)
+        arguments = [request[name] for name in ("key", "expected", "value") if name in request]
+        try:
+            value = getattr(connection, request["f"])(*arguments)
+        except (Refused, *self.errors):
+            _spawn(self.close, connection)
+            raise
+        response = {"value": value, "node": getattr(connection, "node", None)}
+        self.keep(slot, connection)
+        return response
+
+    def connect(self, slot, request):
+        """Connects, or refuses in time for the harness to try another node. A slow connection serves a later request."""
+        finished, problems = threading.Event(), []
+
+        def attempt():
+            try:
+                factory = self.monitor if request["f"] == "status" else self.client
+                self.keep(slot, factory(request["node"], self.config))
+            except (Refused, *self.errors) as error:
+                problems.append(repr(error))
+            finished.set()
+
+        _spawn(attempt)
+        finished.wait(0.7 * request.get("timeout_ms", TIMEOUT_S * 1000) / 1000)
+        connection = self.idle.pop(slot, None)
+        if connection is None:
+            raise Refused(f"not connected: {problems or 'timeout'}")
+        return connection
+
+    def keep(self, slot, connection):
+        if self.idle.setdefault(slot, connection) is not connection:
+            _spawn(self.close, connection)
+
+    def close(self, connection):
+        with contextlib.suppress(*self.errors):
+            connection.close()
+
+    def in_session(self, request):
+        f, number = request["f"], request["session"]
+        if f == "close":
+            if session := self.sessions.pop(number, None):
+                self.close(session)
+            return {}
+        if f == "open":
+            self.sessions[number] = self.session(request["node"], self.config, request["session_ms"])
+        if not (session := self.sessions.get(number)):
+            raise Refused("the session is closed")
+        return {"value": None if f == "open" else getattr(session, f)(), "valid_ms": session.valid_ms}

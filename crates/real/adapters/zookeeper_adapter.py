@@ -1,0 +1,111 @@
+"""ZooKeeper through kazoo: one znode per key, and an ephemeral znode as the lock.
+
+A server answers reads from its own state, so each read follows a `sync`, as ZooKeeper's documentation advises.
+"""
+
+import contextlib
+import socket
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import BadVersionError, KazooException, NodeExistsError, NoNodeError
+from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.retry import KazooRetry
+
+from schism_adapter import TIMEOUT_S, serve
+
+LOCK = "/lock"
+
+
+class Client:
+    def __init__(self, node, config, session_ms=40_000):
+        # Commands are retried only through `KazooClient.retry`, which is not used. A lost connection stays lost.
+        hosts = f"{node}:{config.settings['port']}"
+        self.zk = KazooClient(hosts, timeout=session_ms / 1000, connection_retry=KazooRetry(max_tries=0))
+        self.zk.start(TIMEOUT_S)
+
+    def read(self, key):
+        """The key's value and version."""
+        self.zk.sync(f"/{key}")
+        try:
+            data, stat = self.zk.get(f"/{key}")
+        except NoNodeError:
+            return None, None
+        return int(data) if data else None, stat.version
+
+    def get(self, key):
+        return self.read(key)[0]
+
+    def put(self, key, value):
+        while True:
+            with contextlib.suppress(NoNodeError):
+                self.zk.set(f"/{key}", b"%d" % value)
+                return
+            with contextlib.suppress(NodeExistsError):
+                self.zk.create(f"/{key}", b"%d" % value)
+                return
+
+    def delete(self, key):
+        # The znode stays: a new one would start again at version 0, and a `cas` could not tell it from the old one.
+        with contextlib.suppress(NoNodeError):
+            self.zk.set(f"/{key}", b"")
+
+    def cas(self, key, expected, value):
+        while True:
+            found, version = self.read(key)
+            if found != expected:
+                return found
+            with contextlib.suppress(BadVersionError, NodeExistsError):
+                if version is None:
+                    self.zk.create(f"/{key}", b"%d" % value)
+                else:
+                    self.zk.set(f"/{key}", b"%d" % value, version)
+                return found
+
+    def close(self):
+        self.zk.stop()
+        self.zk.close()
+
+
+class Session(Client):
+    """A contender for the lock. The session timeout must be from 2 to 20 ticks, or the server changes it."""
+
+    def __init__(self, node, config, session_ms):
+        super().__init__(node, config, session_ms)
+        # ZooKeeper's clients consider themselves disconnected after two thirds of the session timeout.
+        self.valid_ms = session_ms * 2 // 3
+
+    def renew(self):
+        self.zk.exists("/")
+
+    def acquire(self):
+        try:
+            self.zk.create(LOCK, ephemeral=True)
+        except NodeExistsError:
+            return False
+        return True
+
+    def release(self):
+        with contextlib.suppress(NoNodeError):
+            self.zk.delete(LOCK)
+
+
+class Monitor:
+    """Uses the `srvr` command, which needs no session and therefore no quorum."""
+
+    def __init__(self, node, config):
+        self.address = (node, config.settings["port"])
+
+    def status(self):
+        with socket.create_connection(self.address, TIMEOUT_S) as server, server.makefile() as lines:
+            server.sendall(b"srvr")
+            fields = dict(line.strip().split(": ", 1) for line in lines if ": " in line)
+        mode = fields.get("Mode")
+        # The upper half of a transaction id is the leader's epoch.
+        epoch = int(fields.get("Zxid", "0"), 16) >> 32
+        return {"leader": mode in ("leader", "standalone"), "ready": mode is not None, "term": epoch}
+
+    def close(self):
+        pass
+
+
+serve(Client, Monitor, [KazooException, KazooTimeoutError], Session)

@@ -1,0 +1,179 @@
+//! An adapter process: JSON lines on its standard input and output, with responses matched to requests by id.
+
+use serde::Deserialize;
+use serde_json::{Map, Value as Json};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::process::{Child, Command, Stdio};
+use std::rc::Rc;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::unix::pipe;
+use tokio::sync::{mpsc, oneshot};
+
+/// The longest response in bytes.
+const MAX_LINE_BYTES: u64 = 64 << 10;
+
+/// The outcome of a request, in Jepsen's terms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Status {
+    /// It took effect.
+    Ok,
+    /// It had no effect and will have none.
+    Fail,
+    /// It may have taken effect, or may do so later.
+    Info,
+}
+
+/// One line of an adapter's output.
+#[derive(Debug, Deserialize)]
+pub struct Completion {
+    id: u64,
+    #[serde(rename = "type")]
+    pub status: Status,
+    /// The remaining fields, which depend on the request.
+    #[serde(flatten)]
+    pub fields: Map<String, Json>,
+}
+
+/// A running adapter. It is killed when dropped.
+pub struct Process {
+    child: Child,
+    /// Lines go through a task, so that a cancelled request never leaves half a line in the pipe.
+    requests: mpsc::UnboundedSender<String>,
+    next_id: Cell<u64>,
+    state: Rc<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Unanswered requests. Those that timed out stay, to tell a late response from an invented one.
+    pending: RefCell<BTreeMap<u64, oneshot::Sender<Completion>>>,
+    failure: OnceCell<String>,
+}
+
+impl Process {
+    /// Starts an adapter. Must be called within a `LocalSet`.
+    pub fn spawn(command: &mut Command) -> io::Result<Process> {
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let mut input = pipe::Sender::from_owned_fd(child.stdin.take().expect("it is piped").into())?;
+        let output = pipe::Receiver::from_owned_fd(child.stdout.take().expect("it is piped").into())?;
+        let (requests, mut queue) = mpsc::unbounded_channel::<String>();
+        tokio::task::spawn_local(async move {
+            // A broken pipe means that the adapter has exited, which the reader reports.
+            while let Some(line) = queue.recv().await
+                && input.write_all(line.as_bytes()).await.is_ok()
+            {}
+        });
+        let state = Rc::new(State::default());
+        tokio::task::spawn_local(state.clone().read(output));
+        Ok(Process { child, requests, next_id: Cell::new(0), state })
+    }
+
+    /// Sends a request, which must be a JSON object, and waits for its response. Returns `None` if the adapter has failed.
+    pub async fn call(&self, request: Json) -> Option<Completion> {
+        self.send(request).await.ok()
+    }
+
+    /// Sends a request without waiting for its response.
+    pub fn send(&self, mut request: Json) -> oneshot::Receiver<Completion> {
+        let (sender, response) = oneshot::channel();
+        if self.failure().is_none() {
+            let id = self.next_id.replace(self.next_id.get() + 1);
+            request["id"] = id.into();
+            self.state.pending.borrow_mut().insert(id, sender);
+            let _ = self.requests.send(format!("{request}\n"));
+        }
+        response
+    }
+
+    /// Marks the adapter as failed: no pending or later request gets a response.
+    pub fn fail(&self, problem: String) {
+        self.state.fail(problem);
+    }
+
+    /// The first reason for which the adapter failed, as a predicate ("exited").
+    pub fn failure(&self) -> Option<&str> {
+        self.state.failure.get().map(String::as_str)
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+impl State {
+    fn fail(&self, problem: String) {
+        let _ = self.failure.set(problem);
+        self.pending.borrow_mut().clear();
+    }
+
+    /// Delivers responses until the output ends or breaks the protocol.
+    async fn read(self: Rc<Self>, output: pipe::Receiver) {
+        let mut output = BufReader::new(output);
+        let problem = loop {
+            let mut line = Vec::new();
+            if matches!((&mut output).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await, Ok(0) | Err(_)) {
+                break "exited".to_owned();
+            }
+            let text = String::from_utf8_lossy(&line);
+            let completion: Completion = match serde_json::from_slice(&line) {
+                Ok(completion) => completion,
+                Err(error) => break format!("printed `{:.200}`, which is not a response ({error})", text.trim_end()),
+            };
+            let Some(caller) = self.pending.borrow_mut().remove(&completion.id) else {
+                break format!("answered request {}, which was not sent or was already answered", completion.id);
+            };
+            // The caller is gone if the response is late.
+            let _ = caller.send(completion);
+        };
+        self.fail(problem);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use std::time::Duration;
+    use tokio::task::LocalSet;
+    use tokio::time::timeout;
+
+    fn shell(script: &str) -> Process {
+        Process::spawn(Command::new("sh").args(["-c", script])).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_late_response_is_not_taken_for_the_next_one() {
+        let script = r#"read a; read b; echo '{"id":0,"type":"ok"}'; echo '{"id":1,"type":"fail"}'; read c"#;
+        let test = async {
+            let adapter = shell(script);
+            assert!(timeout(Duration::from_millis(20), adapter.call(json!({}))).await.is_err());
+            assert_eq!(adapter.call(json!({})).await.unwrap().status, Status::Fail);
+            assert_eq!(adapter.failure(), None);
+        };
+        LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test]
+    async fn an_adapter_that_exits_or_breaks_the_protocol_completes_nothing() {
+        let cases = [
+            ("exit", "exited"),
+            ("echo hello", "printed `hello`"),
+            (r#"echo '{"id":0,"type":"maybe"}'"#, "is not a response"),
+            (r#"echo '{"id":7,"type":"ok"}'"#, "answered request 7"),
+            ("head -c 70000 /dev/zero", "is not a response"),
+        ];
+        for (misstep, problem) in cases {
+            let test = async {
+                let adapter = shell(&format!(r#"read a; {misstep}; echo '{{"id":0,"type":"ok"}}'; read b"#));
+                assert!(adapter.call(json!({})).await.is_none() && adapter.call(json!({})).await.is_none());
+                assert!(adapter.failure().unwrap().contains(problem), "{:?}", adapter.failure());
+            };
+            LocalSet::new().run_until(test).await;
+        }
+    }
+}

@@ -1,0 +1,78 @@
+"""A key-value store in memory (`server BUG`) and its adapter (no arguments), either of which can be told to misbehave."""
+
+import itertools
+import os
+import signal
+import socketserver
+import sys
+import threading
+import time
+from xmlrpc.client import ServerProxy
+from xmlrpc.server import SimpleXMLRPCServer
+
+PORT = 7000
+operations = itertools.count(1)
+
+
+def run_server(bug):
+    data, lock = {}, threading.Lock()
+
+    def execute(f, key, expected, value):
+        """Returns the value that the key held."""
+        with lock:
+            number, found = next(operations), data.get(key)
+            is_write = f in ("put", "delete") or f == "cas" and found == expected
+            if is_write and not (bug == "loses-writes" and number % 3 == 0):
+                data[key] = value
+        if bug == "answers-late" and number % 15 == 0:
+            time.sleep(0.6)
+        return found
+
+    class Server(socketserver.ThreadingMixIn, SimpleXMLRPCServer):
+        pass
+
+    server = Server(("", PORT), logRequests=False, allow_none=True)
+    server.register_function(execute)
+    server.register_function(lambda: {"leader": True, "ready": True}, "status")
+    server.serve_forever()
+
+
+class Client:
+    def __init__(self, node, config):
+        self.server = ServerProxy(f"http://{node}:{PORT}", allow_none=True)
+        self.bug = config.settings["bug"]
+
+    def get(self, key):
+        if next(operations) == 5:
+            if self.bug == "exits":
+                raise ValueError("a bug in the adapter")
+            if self.bug == "hangs":
+                os.kill(os.getpid(), signal.SIGSTOP)
+            if self.bug == "prints-garbage":
+                os.write(1, b"garbage\n")
+            if self.bug == "returns-text":
+                return "seven"
+        return self.server.execute("get", key, None, None)
+
+    def put(self, key, value):
+        self.server.execute("put", key, None, value)
+
+    def delete(self, key):
+        self.server.execute("delete", key, None, None)
+
+    def cas(self, key, expected, value):
+        return self.server.execute("cas", key, expected, value)
+
+    def status(self):
+        return self.server.status()
+
+    def close(self):
+        pass
+
+
+if sys.argv[1:2] == ["server"]:
+    run_server(sys.argv[2])
+else:
+    from schism_adapter import serve
+
+    serve(Client, Client)
