@@ -1,4 +1,8 @@
 //! What the kernel asks and is answered: the bytes of FUSE's protocol, version 7 (`include/uapi/linux/fuse.h`).
+//!
+//! The `fuser` crate cannot replace this, because a simulation's disk is served inside the process that uses it. As of 0.21 its
+//! event loop logs every request through the global `log` logger, which belongs to the service under test. A service that logs to
+//! its own disk at debug level holds the logger's lock while it waits for that loop, and both threads block forever.
 
 use crate::files::{Id, Stat};
 use schism_disk::content::PAGE;
