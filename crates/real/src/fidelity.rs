@@ -6,8 +6,6 @@ use serde::Serialize;
 
 /// A run both ways.
 pub struct Pair {
-    /// The seed of both.
-    pub seed: u64,
     /// In the simulator.
     pub simulated: Run,
     /// On real processes.
@@ -155,7 +153,7 @@ mod tests {
         let scenario = scenario::find("split-brain").expect("it is embedded");
         let [raft, dual] = [System::RAFT, System::DUAL_PRIMARY]
             .map(|system| run(&scenario, system, 7, &Options::default()).expect("it runs"));
-        let pair = |real: &Run| Pair { seed: 7, simulated: raft.clone(), real: real.clone() };
+        let pair = |real: &Run| Pair { simulated: raft.clone(), real: real.clone() };
         let same = Row::of(&[pair(&raft), pair(&raft)]).expect("there are pairs");
         assert_eq!((same.pairs, same.same_verdict, same.same_sites, same.latency_distance), (2, 2, 2, 0.0));
         let other = Row::of(&[pair(&raft), pair(&dual)]).expect("there are pairs");

@@ -62,7 +62,7 @@ impl Fidelity {
                 let pair = |seed: u64| -> Result<Pair, Failure> {
                     let simulated = run(&scenario, system, seed, &Options::default())?;
                     let real = make(&Options::default(), &scenario, &what, seed, Loss::default(), terminal)?.run;
-                    Ok(Pair { seed, simulated, real })
+                    Ok(Pair { simulated, real })
                 };
                 let made: Vec<Pair> = self.seeds.iter().map(pair).collect::<Result<_, _>>()?;
                 let Some(row) = Row::of(&made) else { continue };
