@@ -7,10 +7,12 @@ import socketserver
 import sys
 import threading
 import time
-from xmlrpc.client import ServerProxy
+from xmlrpc.client import Marshaller, ServerProxy
 from xmlrpc.server import SimpleXMLRPCServer
 
 PORT = 7000
+# Values have 64 bits. Python reads this extension of XML-RPC, but does not write it.
+Marshaller.dispatch[int] = lambda _, value, write: write(f"<value><i8>{value}</i8></value>")
 operations = itertools.count(1)
 
 
