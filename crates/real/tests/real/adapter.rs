@@ -58,7 +58,7 @@ fn a_correct_store_passes_and_one_that_loses_writes_fails() {
 fn late_responses_are_unknown_outcomes_and_no_violation() {
     let late = outcome("answers-late");
     assert_eq!(late["verdict"], "pass", "{late}");
-    assert!(late["operations"]["info"].as_u64().unwrap() > 0, "{late}");
+    assert!(late["unknown"].as_u64().unwrap() > 0, "{late}");
 }
 
 #[test]
