@@ -13,7 +13,7 @@ const root = path.resolve(import.meta.dirname, "../..");
 export const built = path.join(root, "target/playground");
 export const schism = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism-classroom");
 
-const TYPES = { ".html": "text/html", ".css": "text/css", ".mjs": "text/javascript", ".json": "application/json" };
+const TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".mjs": "text/javascript", ".json": "application/json" };
 
 /** A server of files that knows nothing of WebAssembly: the poorest host that a school has. */
 async function serveFiles() {

@@ -218,19 +218,16 @@ test("no WCAG AA violation, light and dark, wide and narrow", async () => {
   }
 });
 
-test("the engine is small enough to download, and the shim is what its script makes", () => {
+test("the engine is small enough to download", () => {
   const { stdout } = spawnSync("gzip", ["-9c", path.join(built, "schism-engine.wasm")], { maxBuffer: 1 << 26 });
   // Three seconds at 8 Mbit/s, with every lesson and the stacks that fail in them; the first screen does not wait for it.
   assert.ok(stdout.length < 3 << 20, `${stdout.length} bytes`);
-  const shim = path.join(scratch, "wasi.mjs");
-  const { status, stderr } = spawnSync(path.join(root, "crates/classroom/src/lab/bundle"), [shim], { encoding: "utf8" });
-  assert.equal(status, 0, stderr);
-  assert.equal(fs.readFileSync(shim, "utf8"), fs.readFileSync(path.join(root, "crates/classroom/src/lab/page/wasi.mjs"), "utf8"));
 });
 
 test("who gets the folder gets the licences", () => {
   for (const name of ["LICENSE-APACHE", "LICENSE-MIT"]) {
     assert.equal(fs.readFileSync(path.join(built, name), "utf8"), fs.readFileSync(path.join(root, name), "utf8"));
+    assert.ok(fs.existsSync(path.join(built, "wasi", name)), `the WASI shim's ${name}`);
   }
 });
 

@@ -3,13 +3,15 @@
 import { spawnSync } from "node:child_process";
 import fs from "node:fs";
 import os from "node:os";
+import { pathToFileURL } from "node:url";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
-import { answer } from "./page/wasm.mjs";
 
 const SEED = 7;
 const SYSTEMS = ["raft", "dual-primary"];
 
 const [command, wasm, ...names] = isMainThread ? process.argv.slice(2) : workerData.argv;
+// The copy in the built site, which has the WASI shim next to it.
+const { answer } = await import(new URL("wasm.mjs", pathToFileURL(wasm)));
 const module = isMainThread ? await WebAssembly.compile(fs.readFileSync(wasm)) : workerData.module;
 const ask = async (question) => JSON.parse(await answer(module, JSON.stringify(question)));
 

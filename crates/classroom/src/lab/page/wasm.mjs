@@ -1,5 +1,6 @@
 // The engine in WebAssembly: one instance a question, so that no run can leave anything behind for the next.
-import { ConsoleStdout, File, OpenFile, WASI } from "./wasi.mjs";
+// `wasi/` is the npm package @bjorn3/browser_wasi_shim, which `../build` puts into the static site.
+import { ConsoleStdout, File, OpenFile, WASI } from "./wasi/dist/index.js";
 
 /** Answers a question (JSON text) with a compiled engine. */
 export async function answer(module, question) {
