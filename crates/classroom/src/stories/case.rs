@@ -18,11 +18,11 @@ use schism::trace::digest::Digest;
 use serde::Deserialize;
 use std::sync::Arc;
 
-/// The files of `sims/cases/`, by name.
+/// The files of `cases/`, by name.
 const CASES: &[(&str, &str)] = &[
-    ("service-is-slow", include_str!("../../../../sims/cases/service-is-slow.toml")),
-    ("dns-is-slow", include_str!("../../../../sims/cases/dns-is-slow.toml")),
-    ("sites-are-cut-apart", include_str!("../../../../sims/cases/sites-are-cut-apart.toml")),
+    ("service-is-slow", include_str!("../../cases/service-is-slow.toml")),
+    ("dns-is-slow", include_str!("../../cases/dns-is-slow.toml")),
+    ("sites-are-cut-apart", include_str!("../../cases/sites-are-cut-apart.toml")),
 ];
 
 /// A case as its file has it.
@@ -153,7 +153,7 @@ pub fn names() -> Vec<&'static str> {
 }
 
 fn read(name: &str, text: &str) -> Case {
-    let case: Case = toml::from_str(text).unwrap_or_else(|error| panic!("sims/cases/{name}.toml: {error}"));
+    let case: Case = toml::from_str(text).unwrap_or_else(|error| panic!("cases/{name}.toml: {error}"));
     assert_eq!(case.name, name, "a case has the name of its file");
     case
 }

@@ -1,4 +1,4 @@
-//! The files of `sims/stories/`: the story's name, its parameters, a change that breaks its claims, and its questions.
+//! The files of `stories/`: the story's name, its parameters, a change that breaks its claims, and its questions.
 
 use super::claim::{Decides, claims, is_claimed};
 use super::lesson::Lesson;
@@ -30,7 +30,7 @@ pub fn find(name: &str) -> Option<StoryFile> {
 }
 
 fn own(story: &Listed) -> StoryFile {
-    StoryFile::parse(&format!("sims/stories/{}.toml", story.name), story.text).expect("a listed story is sound")
+    StoryFile::parse(&format!("stories/{}.toml", story.name), story.text).expect("a listed story is sound")
 }
 
 /// Whether a TOML text is a story's and not a scenario's.

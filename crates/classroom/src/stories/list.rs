@@ -14,7 +14,7 @@ type Read = fn(Document<'_>, &Spanned<DeValue<'_>>) -> Result<Arc<dyn Model>, Sc
 pub struct Listed {
     /// The name on the command line, of its file, and of its code (`model` in files).
     pub name: &'static str,
-    /// The text of its file in `sims/stories/`.
+    /// The text of its file in `stories/`.
     pub text: &'static str,
     pub(super) read: Read,
 }
@@ -23,7 +23,7 @@ macro_rules! stories {
     ($($name:literal: $module:ident :: $model:ident;)*) => {
         &[$(Listed {
             name: $name,
-            text: include_str!(concat!("../../../../sims/stories/", $name, ".toml")),
+            text: include_str!(concat!("../../stories/", $name, ".toml")),
             read: read::<super::$module::$model>,
         }),*]
     };
