@@ -185,9 +185,9 @@ impl Case {
     /// If nothing was asked for.
     pub fn may_name_a_cause(&self, asked: &[usize]) -> Result<(), Complaint> {
         if asked.is_empty() {
-            return Err((
-                "you have asked for nothing yet".into(),
-                "ask for evidence first, then name the cause".into(),
+            return Err(Complaint::new(
+                "you have asked for nothing yet",
+                "ask for evidence first, then name the cause",
             ));
         }
         Ok(())
@@ -252,7 +252,7 @@ impl Case {
         for number in asked {
             let inquiry = number.checked_sub(1).and_then(|index| self.inquiries.get(index));
             let none = || {
-                (
+                Complaint::new(
                     format!("there is nothing to ask for under {number}"),
                     format!("allowed: 1 to {}", self.inquiries.len()),
                 )
@@ -261,7 +261,7 @@ impl Case {
         }
         if minutes > self.minutes {
             let help = format!("leave something out: there are {}", self.minutes);
-            return Err((format!("asking for all that takes {minutes} minutes"), help));
+            return Err(Complaint::new(format!("asking for all that takes {minutes} minutes"), help));
         }
         Ok(minutes)
     }
@@ -271,7 +271,7 @@ impl Case {
 fn played(story: &str, play: &Play) -> Arc<dyn Model> {
     let file =
         find(story).unwrap_or_else(|| panic!("there is no story `{story}`; {}", allowed(story, super::list::names())));
-    file.model.with(&play.parameters).unwrap_or_else(|(problem, help)| panic!("{story}: {problem}; {help}"))
+    file.model.with(&play.parameters).unwrap_or_else(|complaint| panic!("{story}: {complaint}"))
 }
 
 #[cfg(test)]
@@ -357,6 +357,6 @@ mod tests {
             assert!(case.minutes_for(&[0]).is_err() && case.minutes_for(&[99]).is_err());
         }
         assert_eq!(chosen(" B", 2), Ok(1));
-        assert!(chosen("c", 2).unwrap_err().1.contains("a, b"));
+        assert!(chosen("c", 2).unwrap_err().help.contains("a, b"));
     }
 }

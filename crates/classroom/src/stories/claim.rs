@@ -15,6 +15,14 @@ pub enum Tolerance {
     Within(f64),
 }
 
+impl Tolerance {
+    /// The tolerance, in percentage points, of a share (0 to 1) in a random sample of this size: 15 % of the share, or
+    /// 3.3 standard errors if that is more.
+    pub(super) fn of_sample(share: f64, size: f64) -> Tolerance {
+        Tolerance::Within(100.0 * (0.15 * share).max(3.3 * (share * (1.0 - share) / size).sqrt()))
+    }
+}
+
 /// What a story predicts of one variant before anything runs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Prediction {
@@ -116,18 +124,25 @@ pub fn claims(predictions: &[Prediction]) -> Vec<&'static str> {
     names.into_iter().collect()
 }
 
-impl Prediction {
-    /// A prediction: the claim, the variant, the value with its unit, and why.
-    pub fn new(
+/// The predictions of a story, in the order in which they are shown.
+#[derive(Debug, Default)]
+pub struct Predictions(pub(super) Vec<Prediction>);
+
+impl Predictions {
+    /// Adds a prediction: the claim, the variant, the value with its unit, and the reason.
+    pub(super) fn add(
+        &mut self,
         claim: &'static str,
         variant: &'static str,
         (value, unit): (f64, &'static str),
         tolerance: Tolerance,
         because: impl Into<String>,
-    ) -> Prediction {
-        Prediction { claim, variant, value, unit, tolerance, because: because.into() }
+    ) {
+        self.0.push(Prediction { claim, variant, value, unit, tolerance, because: because.into() });
     }
+}
 
+impl Prediction {
     /// How far a measurement may be off, in the prediction's unit.
     pub fn half_width(&self) -> f64 {
         match self.tolerance {
@@ -158,7 +173,7 @@ mod tests {
     use super::*;
 
     fn prediction(value: f64, tolerance: Tolerance) -> Prediction {
-        Prediction::new("served", "naive", (value, "%"), tolerance, "")
+        Prediction { claim: "served", variant: "naive", value, unit: "%", tolerance, because: String::new() }
     }
 
     fn holds(prediction: &Prediction, measured: f64) -> bool {

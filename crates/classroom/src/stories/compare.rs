@@ -1,7 +1,8 @@
 //! Runs of a story's variants, and predictions beside measurements.
 
 use super::claim::{Claim, join};
-use super::model::{Model, Observed, Setup, Variant};
+use super::description::Variant;
+use super::model::{Model, Observed, Setup};
 use schism::run::RunError;
 use schism::sim::SimulationError;
 use schism::trace::digest::{Digest, Hasher, of};

@@ -3,8 +3,8 @@
 
 use super::claim::Measurement;
 use super::evidence::{Table, percent};
-use super::model::{Observed, Setup};
-use super::world::lasting;
+use super::model::{Figure, Observed, Setup};
+use super::world::{lasting, ns};
 use schism::fault::kinds::Partition;
 use schism::fault::model::{Fault, Target};
 use schism::history::{Operation, Status};
@@ -54,14 +54,11 @@ pub fn settled_s(scenario: &Scenario, cut_at_s: f64, cut_s: f64) -> (f64, f64) {
     (cut_at_s + SETTLED * election_s, cut_at_s + cut_s - timeout_s(scenario))
 }
 
-/// Describes what [`settled_s`] and [`served`] measure.
-pub fn settled(scenario: &Scenario, cut_at_s: f64, cut_s: f64) -> String {
-    let (from_s, until_s) = settled_s(scenario, cut_at_s, cut_s);
-    let timeout_s = timeout_s(scenario);
-    format!(
-        "a share is of the operations offered (planned) from {from_s:.1} s to {until_s:.1} s, when all have noticed the \
-         cut; served in time: acknowledged within {timeout_s} s of when it was planned"
-    )
+/// The figures that describe a cut in the scenario `split-brain`, and the period that is measured in it.
+pub fn cut_figures(cut_at_s: f64, cut_s: f64) -> Vec<Figure> {
+    let scenario = scenario("split-brain");
+    let (from_s, until_s) = settled_s(&scenario, cut_at_s, cut_s);
+    vec![("healed_s", cut_at_s + cut_s), ("from_s", from_s), ("until_s", until_s), ("timeout_s", timeout_s(&scenario))]
 }
 
 /// Makes a scenario as long as its faults need, with as many operations a second as before.
@@ -87,8 +84,6 @@ pub fn judged(
         lives: lives(&run),
         trace: outcome.digest,
         simulated_s: outcome.simulated_s,
-        tick_ms: outcome.tick_ms,
-        hosts: outcome.hosts,
     })
 }
 
@@ -121,7 +116,6 @@ pub fn served(run: &Run, offered: Offered<'_>) -> f64 {
         let site = clients.get(client as usize).map(|site| run.scenario.sites[*site].name.as_str());
         site.is_some_and(|site| sites.contains(&site))
     };
-    let ns = |s: f64| (s * 1e9) as u64;
     let script = &run.plan.load.script;
     let is_offered = |op: &&ScriptedOp| {
         let is_planned = (ns(from_s)..ns(until_s)).contains(&(op.at_us * 1000));

@@ -6,11 +6,12 @@
 //! be stuck in a write that cannot be acknowledged, and its reads would seem to be refused; so half of the clients of
 //! each site read and the others write.
 
-use super::claim::{Measurement, Prediction, Tolerance};
+use super::claim::Tolerance::Within;
+use super::claim::{Measurement, Predictions};
 use super::consensus::{
-    Offered, cut, judged, last_until, majority, scenario, seen, served, settled, settled_s, site, yes,
+    Offered, cut, cut_figures, judged, last_until, majority, scenario, seen, served, settled_s, site, yes,
 };
-use super::model::{Bound, Model, Observed, Setup, Variant};
+use super::model::{Described, Figure, Model, Observed, Setup};
 use schism::fault::model::Fault;
 use schism::kv::Op;
 use schism::run::RunError;
@@ -48,17 +49,13 @@ const DESIGNS: [(System, Asks, Asks); 6] = [
     (System::RAFT, Asks::Majority, Asks::Majority),
 ];
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/consistency-or-availability.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ConsistencyOrAvailability {
-    /// Nodes in the east.
     east: u16,
-    /// Nodes in the west.
     west: u16,
-    /// When the line between the sites is cut.
     cut_at_s: f64,
-    /// For how long.
     cut_s: f64,
 }
 
@@ -93,81 +90,30 @@ impl ConsistencyOrAvailability {
 }
 
 impl Model for ConsistencyOrAvailability {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant { name: "dual-primary", what: "any node answers, either side takes over", naive: true },
-                Variant {
-                    name: "primary-backup-async",
-                    what: "any node answers that thinks it is primary",
-                    naive: true,
-                },
-                Variant {
-                    name: "primary-backup-sync",
-                    what: "every node must have a write, the primary reads",
-                    naive: false,
-                },
-                Variant { name: "lease", what: "a majority must have a write, the lease's holder reads", naive: false },
-                Variant { name: "quorum", what: "a majority must have a write, a majority is read", naive: false },
-                Variant { name: "raft", what: "a majority must have a write in its place in the log", naive: false },
-            ]
-        }
+    fn figures(&self) -> Vec<Figure> {
+        [cut_figures(self.cut_at_s, self.cut_s), vec![("each", EACH.into())]].concat()
     }
 
-    fn bounds(&self) -> Vec<Bound> {
-        vec![
-            ("east", f64::from(self.east), 1.0..=7.0),
-            ("west", f64::from(self.west), 1.0..=7.0),
-            ("cut_at_s", self.cut_at_s, 3.0..=20.0),
-            ("cut_s", self.cut_s, 7.0..=30.0),
-        ]
-    }
-
-    fn assumptions(&self) -> Vec<String> {
-        vec![
-            format!("{} nodes in the east, {} in the west; a single primary is in the east", self.east, self.west),
-            format!(
-                "{EACH} clients in each site read, {EACH} write; each waits for its answer, up to the time-out, before it \
-                 asks again"
-            ),
-            format!("nothing passes between the sites from {} s to {} s", self.cut_at_s, self.cut_at_s + self.cut_s),
-            "reads and writes only: two compare-and-sets at once break the quorum without any cut".into(),
-            settled(&scenario("split-brain"), self.cut_at_s, self.cut_s),
-        ]
-    }
-
-    fn modelled(&self) -> &'static [&'static str] {
-        &["nothing: the systems of the testbed, judged as everywhere"]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
+    fn claim(&self, claims: &mut Predictions) {
         for ((_, reads, writes), variant) in DESIGNS.iter().zip(self.variants()) {
-            for (claims, asks) in [(READS, *reads), (WRITES, *writes)] {
+            for (names, asks) in [(READS, *reads), (WRITES, *writes)] {
                 let because = match asks {
                     Asks::One => "either side has a node, and both answer",
                     Asks::Primary => "the primary is in the east, answers by itself, and nobody takes over from it",
                     Asks::All => "neither side has every node",
                     Asks::Majority => "at most one side has a majority",
                 };
-                for (claim, served) in claims.into_iter().zip(self.served(asks)) {
-                    let (share, within) = ((100.0 * yes(served), "%"), Tolerance::Within(5.0));
-                    predictions.push(Prediction::new(claim, variant.name, share, within, because));
+                for (claim, served) in names.into_iter().zip(self.served(asks)) {
+                    let (share, within) = ((100.0 * yes(served), "%"), Within(5.0));
+                    claims.add(claim, variant.name, share, within, because);
                 }
             }
             // If only one side writes, the other cannot contradict it.
             let contradicts = self.served(*writes) == [true, true];
             let because = if contradicts { "both sides write" } else { "at most one side writes" };
             let linearizable = (yes(!contradicts), "");
-            predictions.push(Prediction::new(
-                LINEARIZABLE,
-                variant.name,
-                linearizable,
-                Tolerance::Within(0.0),
-                because,
-            ));
+            claims.add(LINEARIZABLE, variant.name, linearizable, Within(0.0), because);
         }
-        predictions
     }
 
     fn faults(&self) -> Vec<Fault> {

@@ -9,7 +9,6 @@ use rand::RngExt;
 use schism::host::Host;
 pub use schism::host::address::{address, host_at};
 use schism::trace::HostId;
-use std::future::Future;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -100,17 +99,16 @@ pub async fn ask(host: &Host, server: HostId, name: &str, timeout: Duration) -> 
 }
 
 /// Answers questions for ever, each in a task of its own.
-pub async fn serve<F>(host: Host, handler: impl Fn(String) -> F)
-where
-    F: Future<Output = Answer> + 'static,
-{
+pub async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Answer + 'static) {
+    let handler = Rc::new(handler);
     let socket = Rc::new(host.datagrams(Some(PORT)).expect("a process has its port to itself"));
     loop {
         let letter = socket.receive().await;
         let Ok(asked) = Message::from_vec(&letter.bytes) else { continue };
         let Some(name) = asked.queries.first().map(|query| query.name().clone()) else { continue };
         let (from, port) = letter.from;
-        let answer = life::answering(&host, &Wire::Port(from, port), || handler(name.to_ascii()));
+        let (handler, server, ascii) = (handler.clone(), host.clone(), name.to_ascii());
+        let answer = life::answering(&host, &Wire::Port(from, port), || async move { handler(&server, ascii).await });
         let socket = socket.clone();
         host.spawn(async move { socket.send(&response(&asked, &name, answer.await), letter.from) });
     }

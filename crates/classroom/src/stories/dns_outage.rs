@@ -4,15 +4,17 @@
 //! makes (1 - p^(A^L)) / (1 - p) of them on average: A^L when nothing gets through. To the operator of the authority,
 //! the outage of the network in front of it looks like an attack.
 
-use super::claim::{Measurement, Prediction, Tolerance};
+use super::claim::Tolerance::{Share, Within};
+use super::claim::{Measurement, Predictions};
 use super::dns::{self, Answer, address, ask};
-use super::evidence::{Table, percent, percentile};
+use super::evidence::{Table, mean};
+use super::kit;
 use super::life;
-use super::model::{Arrival, Bound, Model, Observed, Setup, Variant};
-use super::world::{Notes, World, drive, load_stream, named, paced};
+use super::model::{Arrival, Bound, Figure, Model, Observed, Setup};
+use super::world::{count_in, dealt, load_stream, lossy, named, paced};
 use rand::RngExt;
-use schism::fault::kinds::{Latency, Messages, Partition};
-use schism::fault::model::{Chaos, Fault, Target};
+use schism::fault::kinds::{Latency, Partition};
+use schism::fault::model::{Fault, Target};
 use schism::host::Host;
 use schism::run::RunError;
 use schism::run::life::Part;
@@ -47,35 +49,22 @@ const RECHECK_MS: u64 = 5000;
 /// The pauses of the back-off: base and most, in milliseconds; a random share of it is waited.
 const PAUSES_MS: (u64, u64) = (200, 1000);
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/dns-outage.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct DnsOutage {
-    /// Requests that need a name, a second.
     requests_per_s: f64,
-    /// How many names there are.
     names: u32,
-    /// Tries of the application.
     app_tries: u32,
-    /// Tries of its stub resolver, for each of those.
     stub_tries: u32,
-    /// Tries of the recursive resolver, for each of those.
     resolver_tries: u32,
-    /// How long the recursive resolver waits for the authority.
     try_timeout_ms: u64,
-    /// The share of queries that is lost in the second trouble.
     most_lost: f64,
-    /// The share of queries that is lost in the third trouble.
     half_lost: f64,
-    /// How much longer an answer takes in the fourth trouble.
     slow_s: f64,
-    /// When the first trouble begins; each lasts as long, and so does the calm after it.
     trouble_s: f64,
-    /// TTL of the names, for the variants that cache.
     ttl_s: u32,
-    /// One way between any two hosts.
     latency_ms: u64,
-    /// The simulator's step.
     tick_ms: u64,
 }
 
@@ -124,155 +113,63 @@ impl DnsOutage {
     }
 }
 
-/// One request, as measured.
-#[derive(Debug, Clone, Copy, Default)]
-struct Request {
-    at_ns: u64,
-    ended_ns: u64,
-    /// What the recursive resolver asked the authority because of it.
-    queries: u32,
-    ok: bool,
-}
-
-/// What is noted down while a run goes on.
-#[derive(Default)]
-struct Log {
-    requests: Vec<Request>,
-    /// When the recursive resolver asked the authority.
-    queries_ns: Vec<u64>,
-}
+/// The log has the time of each query to the authority, and each request counts the queries that it caused.
+type Scene = kit::Scene<DnsOutage, Vec<u64>, u32>;
 
 impl Model for DnsOutage {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant { name: NAIVE, what: "no cache, and every layer asks again at once", naive: true },
-                Variant {
-                    name: STALE,
-                    what: "a cache that serves what has expired while nobody answers",
-                    naive: false,
-                },
-                Variant {
-                    name: ONE_LAYER,
-                    what: "only the application asks again, after growing pauses",
-                    naive: false,
-                },
-                Variant { name: BOTH, what: "the cache, and only the application asks again", naive: false },
-            ]
-        }
-    }
-
     fn bounds(&self) -> Vec<Bound> {
         vec![
-            ("requests_per_s", self.requests_per_s, 1.0..=200.0),
-            ("app_tries", f64::from(self.app_tries), 1.0..=5.0),
-            ("stub_tries", f64::from(self.stub_tries), 1.0..=5.0),
-            ("resolver_tries", f64::from(self.resolver_tries), 1.0..=5.0),
-            (
-                "try_timeout_ms",
-                self.try_timeout_ms as f64,
-                2.0 * self.latency_ms as f64 + 3.0 * self.tick_ms as f64..=1000.0,
-            ),
-            ("most_lost", self.most_lost, 0.01..=0.99),
-            ("half_lost", self.half_lost, 0.01..=0.99),
-            ("slow_s", self.slow_s, self.try_timeout_ms as f64 / 1000.0..=60.0),
-            ("trouble_s", self.trouble_s, (self.longest_s() + 4.0).ceil()..=60.0),
+            ("try_timeout_ms", 2.0 * self.latency_ms as f64 + 3.0 * self.tick_ms as f64..=1000.0),
+            ("slow_s", self.try_timeout_ms as f64 / 1000.0..=60.0),
+            ("trouble_s", (self.longest_s() + 4.0).ceil()..=60.0),
             // Each name is asked for, and so known, before the first trouble.
-            ("names", f64::from(self.names), 1.0..=(self.requests_per_s * self.trouble_s / 6.0).floor()),
-            ("ttl_s", f64::from(self.ttl_s), 1.0..=3600.0),
-            ("latency_ms", self.latency_ms as f64, 1.0..=100.0),
-            ("tick_ms", self.tick_ms as f64, 1.0..=self.latency_ms as f64),
+            ("names", 1.0..=(self.requests_per_s * self.trouble_s / 6.0).floor()),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
         ]
     }
 
-    fn assumptions(&self) -> Vec<String> {
-        let [app, stub, resolver] = self.tries(NAIVE);
-        let [stub_ms, resolver_ms, _] = self.timeouts(NAIVE).map(|timeout| timeout.as_millis());
-        vec![
-            format!("{} requests/s, evenly paced, for {} names", self.requests_per_s, self.names),
-            format!("tries: {app} of the application, {stub} of the stub, {resolver} of the recursive resolver"),
-            format!(
-                "each layer outwaits the one below it: {} ms, {resolver_ms} ms, {stub_ms} ms a try",
-                self.try_timeout_ms
-            ),
-            format!(
-                "between resolver and authority, {} s each: nothing passes; {} % of queries are lost; {} % are; all is {} s late",
-                self.trouble_s,
-                100.0 * self.most_lost,
-                100.0 * self.half_lost,
-                self.slow_s
-            ),
-            format!("judged: requests offered in each trouble but for its last {:.1} s", self.longest_s()),
-            "served in time: an address has come before the last try of the application is given up".into(),
-        ]
+    fn figures(&self) -> Vec<Figure> {
+        let [stub_ms, resolver_ms, _] = self.timeouts(NAIVE).map(|timeout| timeout.as_millis() as f64);
+        vec![("resolver_ms", resolver_ms), ("stub_ms", stub_ms), ("longest_s", self.longest_s())]
     }
 
-    fn modelled(&self) -> &'static [&'static str] {
-        &["caches and retries are ours, with hickory's messages: its own cache goes by the machine's clock"]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
+    fn claim(&self, claims: &mut Predictions) {
         for variant in [NAIVE, ONE_LAYER] {
             let most: u32 = self.tries(variant).iter().product();
             for (trouble, failing) in self.failing().into_iter().enumerate() {
                 let lost = failing.powi(most as i32);
                 let queries = if failing < 1.0 { (1.0 - lost) / (1.0 - failing) } else { f64::from(most) };
                 let because = format!("(1 - p^{most}) / (1 - p), p = {failing}");
-                predictions.push(Prediction::new(
-                    QUERIES[trouble],
-                    variant,
-                    (queries, "queries"),
-                    Tolerance::Share(0.15),
-                    because,
-                ));
+                claims.add(QUERIES[trouble], variant, (queries, "queries"), Share(0.15), because);
                 let because = format!("1 - p^{most}, p = {failing}");
                 let served = (100.0 * (1.0 - lost), "%");
-                predictions.push(Prediction::new(SERVED[trouble], variant, served, Tolerance::Within(7.0), because));
+                claims.add(SERVED[trouble], variant, served, Within(7.0), because);
             }
         }
         for variant in [STALE, BOTH] {
             for served in SERVED {
                 let because = "what was known once is served, however old";
-                predictions.push(Prediction::new(served, variant, (100.0, "%"), Tolerance::Within(1.0), because));
+                claims.add(served, variant, (100.0, "%"), Within(1.0), because);
             }
             // Each name is asked for once in RECHECK, by the first request in that time.
             let recheck_s = RECHECK_MS as f64 / 1000.0;
             let queries = f64::from(self.names * self.tries(variant)[2]) / (recheck_s * self.requests_per_s);
             let because = "each name is asked for once in the time for which a failure is remembered";
-            predictions.push(Prediction::new(
-                QUERIES[CUT_OFF],
-                variant,
-                (queries, "queries"),
-                Tolerance::Within(queries.max(0.1)),
-                because,
-            ));
+            claims.add(QUERIES[CUT_OFF], variant, (queries, "queries"), Within(queries.max(0.1)), because);
         }
-        predictions
     }
 
     fn load(&self, seed: u64) -> Vec<Arrival> {
         let mut stream = load_stream(seed);
-        let mut load = paced(&mut stream, self.requests_per_s, self.duration_s() - 1.0, 0);
-        load.iter_mut().for_each(|arrival| arrival.kind = stream.random_range(0..self.names));
-        load
+        dealt(paced(&mut stream, self.requests_per_s, self.duration_s() - 1.0, 0), &mut stream, self.names)
     }
 
     fn faults(&self) -> Vec<Fault> {
         let target = |name: &str| vec![Target(name.into())];
-        let lossy = |share: f64| {
-            Messages {
-                from: target("resolver"),
-                to: target("authority"),
-                kinds: Vec::new(),
-                chaos: Chaos { loss_ppm: (share * 1e6) as u32, ..Chaos::default() },
-            }
-            .into()
-        };
         let kinds = [
             Partition { groups: vec![target("resolver"), target("authority")] }.into(),
-            lossy(self.most_lost),
-            lossy(self.half_lost),
+            lossy("resolver", "authority", (self.most_lost * 1e6) as u32),
+            lossy("resolver", "authority", (self.half_lost * 1e6) as u32),
             Latency { a: target("resolver"), b: target("authority"), extra_ms: (self.slow_s * 500.0) as u64 }.into(),
         ];
         let ms = |s: f64| (s * 1000.0) as u64;
@@ -282,35 +179,12 @@ impl Model for DnsOutage {
     }
 
     fn run(&self, setup: &Setup) -> Result<Observed, RunError> {
-        let log = Notes::new(Log::default());
-        log.with(|log| log.requests = vec![Request::default(); setup.load.len()]);
-        let load: Rc<[Arrival]> = setup.load.clone().into();
-        let scene = Rc::new(Scene { p: self.clone(), variant: setup.variant, log: log.clone() });
-        let (resolver, apps, ttl_s) = (scene.clone(), scene, self.ttl_s);
-        let ran = World::new(setup.seed, self.tick_ms, self.duration_s(), self.latency_ms)
-            .faults(&setup.faults)
-            .host("authority", move |host| {
-                let here = Answer::Address(address(host.id()), ttl_s);
-                dns::serve(host, move |_| std::future::ready(here))
-            })
-            .host("resolver", move |host| resolver.clone().resolver(host))
-            .host("apps", move |host| {
-                let (own, apps) = (host.clone(), apps.clone());
-                drive(host, load.clone(), move |number, arrival| {
-                    apps.clone().request(own.clone(), number, arrival.kind)
-                })
-            })
-            .run()?;
-        let log = log.take();
-        Ok(ran.observed(measure(self, &log), vec![on_call(self, &log)]))
+        Scene::deploy(self, setup, self.tick_ms, self.duration_s(), self.latency_ms)
+            .host("authority", Scene::authority)
+            .host("resolver", Scene::resolver)
+            .host("apps", |scene, host| scene.offer(host, Scene::request))
+            .run(Scene::measure, Scene::evidence)
     }
-}
-
-/// What every host of the story knows.
-struct Scene {
-    p: DnsOutage,
-    variant: &'static str,
-    log: Notes<Log>,
 }
 
 /// What the recursive resolver remembers of a name.
@@ -322,31 +196,30 @@ struct Known {
 }
 
 impl Scene {
-    fn caches(&self) -> bool {
-        [STALE, BOTH].contains(&self.variant)
+    async fn authority(self: Rc<Self>, host: Host) {
+        dns::serve(host, async move |host, _| Answer::Address(address(host.id()), self.p.ttl_s)).await;
     }
 
     /// The recursive resolver. A name is `request.name.example.`: the first label says which request asks.
     async fn resolver(self: Rc<Self>, host: Host) {
-        let cache: Rc<RefCell<BTreeMap<String, Known>>> = Rc::default();
-        let own = host.clone();
-        dns::serve(host, move |name| self.clone().answer(own.clone(), cache.clone(), name)).await;
+        let cache = RefCell::default();
+        dns::serve(host, async move |host, name| self.answer(host, &cache, &name).await).await;
     }
 
-    async fn answer(self: Rc<Self>, host: Host, cache: Rc<RefCell<BTreeMap<String, Known>>>, asked: String) -> Answer {
-        let (request, name) = asked.split_once('.').unwrap_or(("", &asked));
+    async fn answer(&self, host: &Host, cache: &RefCell<BTreeMap<String, Known>>, asked: &str) -> Answer {
+        let (request, name) = asked.split_once('.').unwrap_or(("", asked));
         let request = request.trim_start_matches('r').parse().unwrap_or_default();
-        let known = cache.borrow().get(name).copied().filter(|_| self.caches());
+        let known = cache.borrow().get(name).copied().filter(|_| [STALE, BOTH].contains(&self.variant));
         if let Some(known) = known {
             if known.until_ns > host.now_ns() {
-                life::note(&host, Part::Processing, "the resolver's cache knows the name");
+                life::note(host, Part::Processing, "the resolver's cache knows the name");
                 return Answer::Address(known.address, self.p.ttl_s);
             }
             // While this request asks, others are served from the cache.
             let until_ns = host.now_ns() + RECHECK_MS * 1_000_000;
             cache.borrow_mut().insert(name.into(), Known { until_ns, ..known });
         }
-        let found = self.recurse(&host, &asked, request).await;
+        let found = self.recurse(host, asked, request).await;
         match (found, known) {
             (Some(address), _) => {
                 let until_ns = host.now_ns() + u64::from(self.p.ttl_s) * 1_000_000_000;
@@ -354,7 +227,7 @@ impl Scene {
                 Answer::Address(address, self.p.ttl_s)
             }
             (None, Some(stale)) => {
-                life::note(&host, Part::Processing, "the resolver's cache serves what has expired");
+                life::note(host, Part::Processing, "the resolver's cache serves what has expired");
                 Answer::Address(stale.address, 0)
             }
             (None, None) => Answer::Failure,
@@ -366,11 +239,8 @@ impl Scene {
         let [_, _, tries] = self.p.tries(self.variant);
         let [_, _, timeout] = self.p.timeouts(self.variant);
         for _ in 0..tries {
-            let now_ns = host.now_ns();
-            self.log.with(|log| {
-                log.requests[request].queries += 1;
-                log.queries_ns.push(now_ns);
-            });
+            *self.detail(request) += 1;
+            self.log().push(host.now_ns());
             if let Some(Answer::Address(address, _)) = ask(host, named(host, "authority"), name, timeout).await {
                 return Some(address);
             }
@@ -379,18 +249,8 @@ impl Scene {
     }
 
     /// One request with its tries and those of its stub resolver.
-    async fn request(self: Rc<Self>, host: Host, number: usize, name: u32) -> bool {
-        let at_ns = host.now_ns();
-        let ok = self.look_up(&host, &format!("r{number}.name{name}.example.")).await;
-        let ended_ns = host.now_ns();
-        self.log.with(|log| {
-            let request = &mut log.requests[number];
-            (request.at_ns, request.ended_ns, request.ok) = (at_ns, ended_ns, ok);
-        });
-        ok
-    }
-
-    async fn look_up(&self, host: &Host, name: &str) -> bool {
+    async fn request(&self, host: &Host, number: usize) -> bool {
+        let name = &format!("r{number}.name{}.example.", self.load[number].kind);
         let [app, stub, _] = self.p.tries(self.variant);
         let [app_timeout, stub_timeout, _] = self.p.timeouts(self.variant);
         for attempt in 0..app {
@@ -415,44 +275,28 @@ impl Scene {
         }
         false
     }
-}
 
-fn measure(p: &DnsOutage, log: &Log) -> Vec<Measurement> {
-    let judged = |trouble: usize| {
-        let (from_s, until_s) = p.trouble(trouble);
-        let period = ((from_s + 0.1) * 1e9) as u64..((until_s - p.longest_s()) * 1e9) as u64;
-        log.requests.iter().filter(move |request| period.contains(&request.at_ns))
-    };
-    let of = |trouble: usize| {
-        let requests = judged(trouble).count();
-        let queries: u32 = judged(trouble).map(|request| request.queries).sum();
-        let served = judged(trouble).filter(|request| request.ok).count();
-        [
-            Measurement::new(QUERIES[trouble], f64::from(queries) / requests as f64),
-            Measurement::new(SERVED[trouble], percent(served, requests)),
-        ]
-    };
-    (0..QUERIES.len()).flat_map(of).collect()
-}
-
-/// Second by second, around the beginning of the first trouble.
-fn on_call(p: &DnsOutage, log: &Log) -> Table {
-    let header = ["second", "offered", "served in time", "unserved", "median ms", "queries to the authority"];
-    let mut table = Table::new("what the applications and the resolver in front of the authority count", &header);
-    let begin_s = p.trouble(CUT_OFF).0 as u64;
-    for second in begin_s - 3..begin_s + 4 {
-        let period = second * 1_000_000_000..(second + 1) * 1_000_000_000;
-        let ended: Vec<_> = log.requests.iter().filter(|request| period.contains(&request.ended_ns)).collect();
-        let ok = ended.iter().filter(|request| request.ok);
-        let mut took: Vec<u64> = ok.map(|request| (request.ended_ns - request.at_ns) / 1_000_000).collect();
-        table.row([
-            second.to_string(),
-            log.requests.iter().filter(|request| period.contains(&request.at_ns)).count().to_string(),
-            took.len().to_string(),
-            (ended.len() - took.len()).to_string(),
-            percentile(&mut took, 0.5).map_or("-".into(), |ms| ms.to_string()),
-            log.queries_ns.iter().filter(|at_ns| period.contains(*at_ns)).count().to_string(),
-        ]);
+    fn measure(&self) -> Vec<Measurement> {
+        let of = |trouble: usize| {
+            let (from_s, until_s) = self.p.trouble(trouble);
+            let judged = self.requests().offered((from_s + 0.1, until_s - self.p.longest_s()));
+            let queries = mean(judged.iter().map(|request| request.detail.into()));
+            [Measurement::new(QUERIES[trouble], queries), Measurement::new(SERVED[trouble], judged.percent_served())]
+        };
+        (0..QUERIES.len()).flat_map(of).collect()
     }
-    table
+
+    /// Second by second, around the beginning of the first trouble.
+    fn evidence(&self) -> Vec<Table> {
+        let header = ["second", "offered", "served in time", "unserved", "median ms", "queries to the authority"];
+        let mut table = Table::new("what the applications and the resolver in front of the authority count", &header);
+        let (requests, begin_s) = (self.requests(), self.p.trouble(CUT_OFF).0 as u32);
+        for second in begin_s - 3..begin_s + 4 {
+            let period_s = (f64::from(second), f64::from(second + 1));
+            let (offered, ended) = (requests.offered(period_s).count(), requests.ended(period_s));
+            let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
+            table.cells(&[&second, &offered, &served, &unserved, &median, &count_in(&self.log(), period_s)]);
+        }
+        vec![table]
+    }
 }

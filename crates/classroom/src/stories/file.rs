@@ -113,7 +113,7 @@ impl StoryFile {
             let help = allowed(&decides.claim, claims(&predictions));
             return Err(document.error(place("decides"), format!("nothing measures `{}`", decides.claim), help));
         }
-        let wrong = |part: &str, (problem, help): Complaint| document.error(place(part), problem, help);
+        let wrong = |part: &str, Complaint { problem, help }| document.error(place(part), problem, help);
         let mut lesson = head.lesson;
         if text != listed.text {
             // Who changes a parameter need not rewrite the questions.
@@ -143,6 +143,7 @@ fn changed<'i>(
 
 #[cfg(test)]
 mod tests {
+    use super::super::description::Description;
     use super::*;
 
     fn broken(from: &str, to: &str) -> String {
@@ -158,6 +159,18 @@ mod tests {
             assert_eq!(found.name, story.name);
             assert!(found.lesson.left_out.is_empty(), "{}", story.name);
             assert_ne!(found.perturbed.parameters(), found.model.parameters(), "{}: nothing is perturbed", story.name);
+            let Description { bounds, variants, .. } = found.model.description();
+            let mut texts = found.model.assumptions();
+            texts.extend(variants.iter().map(|variant| found.model.what(variant)));
+            assert!(texts.iter().all(|text| !text.contains(['{', '}'])), "{texts:?}");
+            for (name, value) in found.model.parameters() {
+                let is_derived = found.model.bounds().iter().any(|(bounded, _)| *bounded == name);
+                assert!(
+                    value.is_str() || is_derived != bounds.contains_key(&*name),
+                    "{}: bounds of {name}",
+                    story.name
+                );
+            }
         }
         assert!(find("no-such-story").is_none());
     }
@@ -168,6 +181,7 @@ mod tests {
             ("stall_s = ", "stal_s = ", "did you mean `stall_s`?"),
             ("stall_s = 2.0", "stall_s = \"two\"", "expected f64"),
             ("stall_s = 2.0", "stall_s = -1.0", "`stall_s` is -1\n"),
+            ("latency_ms = 5", "latency_ms = 18446744073709551615", "help: "),
             ("model = \"retry-storm\"", "model = \"retry-strom\"", "did you mean `retry-storm`?"),
             ("version = 1", "version = 2", "version 2 of the format is unknown"),
             ("right = true\n", "", "must be right"),

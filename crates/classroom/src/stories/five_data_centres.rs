@@ -4,10 +4,11 @@
 //! of the voters rounded down. A client adds its own round trip to the leader. A linearizable read asks a majority
 //! whether the leader still leads, and so takes as long (Raft dissertation, 6.4).
 
-use super::claim::{Measurement, Prediction, Tolerance};
+use super::claim::Tolerance::{Share, Within};
+use super::claim::{Measurement, Predictions};
 use super::consensus::{Offered, judged, majority, scenario, seen, served, site, timeout_s};
 use super::evidence::percentile;
-use super::model::{Bound, Model, Observed, Setup, Variant};
+use super::model::{Described, Figure, Model, Observed, Setup};
 use super::world::lasting;
 use schism::fault::kinds::Kill;
 use schism::fault::model::{Fault, Target};
@@ -38,13 +39,11 @@ const QUIET_S: (f64, f64) = (8.0, 41.0);
 /// The least share of operations that nothing delays.
 const UNDISTURBED: f64 = 0.25;
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/five-data-centres.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FiveDataCentres {
-    /// Operations a second, of all clients together.
     operations_per_s: f64,
-    /// Tokyo to Frankfurt and to Dublin, one way, in milliseconds.
     tokyo_ms: u64,
 }
 
@@ -128,50 +127,22 @@ fn largest(variant: &str, sites: usize) -> (Vec<String>, u16) {
 }
 
 impl Model for FiveDataCentres {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant { name: THREE_TWO, what: "three voters in Frankfurt, two in Dublin", naive: true },
-                Variant { name: TWO_TWO_ONE, what: "two in Frankfurt, two in Dublin, one in Virginia", naive: false },
-                Variant {
-                    name: FRANKFURT,
-                    what: "one voter in each of five cities, the leader in Frankfurt",
-                    naive: false,
-                },
-                Variant { name: TOKYO, what: "the same, the leader in Tokyo", naive: false },
-            ]
-        }
-    }
-
-    fn bounds(&self) -> Vec<Bound> {
-        vec![("operations_per_s", self.operations_per_s, 0.5..=6.0), ("tokyo_ms", self.tokyo_ms as f64, 20.0..=300.0)]
-    }
-
-    fn assumptions(&self) -> Vec<String> {
-        let timeout_s = timeout_s(&self.scenario(FRANKFURT));
+    fn figures(&self) -> Vec<Figure> {
+        let scenario = self.scenario(FRANKFURT);
         vec![
-            format!("{} operations a second in all, from {} s to {} s while nothing is broken", self.operations_per_s, QUIET_S.0, QUIET_S.1),
-            "one append in flight to each follower: behind another, or a heartbeat, a write takes up to a round trip more".into(),
-            format!("so a latency is what the fastest {} % take at most; reads are linearizable", 100.0 * UNDISTURBED),
-            format!("the largest site is dead for {DOWN_S} s from {ONE_DOWN_S} s on, the two largest from {TWO_DOWN_S} s on"),
-            format!(
-                "served in time: of the operations offered (planned) from {NOTICED_S} s after that to {timeout_s} s before its \
-                 end, those acknowledged within {timeout_s} s"
-            ),
-            format!(
-                "operations begin with a step of the simulator ({} ms), in which a disk's millisecond disappears",
-                self.scenario(FRANKFURT).timing.tick_ms
-            ),
-            "the node that forms the cluster leads at first".into(),
+            ("quiet_from_s", QUIET_S.0),
+            ("quiet_until_s", QUIET_S.1),
+            ("undisturbed", UNDISTURBED),
+            ("down_s", DOWN_S),
+            ("one_down_s", ONE_DOWN_S),
+            ("two_down_s", TWO_DOWN_S),
+            ("noticed_s", NOTICED_S),
+            ("timeout_s", timeout_s(&scenario)),
+            ("tick_ms", scenario.timing.tick_ms as f64),
         ]
     }
 
-    fn modelled(&self) -> &'static [&'static str] {
-        &["distances, as constant latencies between cities", "the time of a sync, a constant"]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
+    fn claim(&self, claims: &mut Predictions) {
         for variant in self.variants() {
             let (scenario, homes) = (self.scenario(variant.name), voters(variant.name));
             let commit_ms = FiveDataCentres::commit_ms(&scenario, homes);
@@ -179,18 +150,17 @@ impl Model for FiveDataCentres {
                 let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, homes[0].0) + commit_ms;
                 let because = "its round trip to the leader, and the leader's to a majority";
                 let latency = (latency_ms, "ms");
-                let within = Tolerance::Share(0.15);
-                predictions.push(Prediction::new(claim, variant.name, latency, within, because));
+                let within = Share(0.15);
+                claims.add(claim, variant.name, latency, within, because);
             }
             let all: u16 = homes.iter().map(|(_, nodes)| nodes).sum();
             for (claim, sites) in [(ONE_DOWN, 1), (TWO_DOWN, 2)] {
                 let (_, left) = largest(variant.name, sites);
                 let share = if left >= majority(all) { 100.0 } else { 0.0 };
                 let because = format!("{left} of {all} voters are left");
-                predictions.push(Prediction::new(claim, variant.name, (share, "%"), Tolerance::Within(5.0), because));
+                claims.add(claim, variant.name, (share, "%"), Within(5.0), because);
             }
         }
-        predictions
     }
 
     fn run(&self, setup: &Setup) -> Result<Observed, RunError> {
@@ -224,13 +194,12 @@ fn undisturbed_ms(run: &Run, city: &str, writes: bool) -> f64 {
     let is_there =
         |client: u32| clients.get(client as usize).is_some_and(|site| run.scenario.sites[*site].name == city);
     let quiet = (QUIET_S.0 * 1e9) as u64..(QUIET_S.1 * 1e9) as u64;
-    let mut took: Vec<u64> = run
+    let took = run
         .history
         .operations
         .iter()
         .filter(|operation| is_there(operation.client) && operation.op.is_write() == writes)
         .filter(|operation| quiet.contains(&operation.start_ns) && matches!(operation.status, Status::Ok { .. }))
-        .map(|operation| operation.end_ns - operation.start_ns)
-        .collect();
-    percentile(&mut took, UNDISTURBED).map_or(f64::NAN, |ns| ns as f64 / 1e6)
+        .map(|operation| operation.end_ns - operation.start_ns);
+    percentile(took, UNDISTURBED).map_or(f64::NAN, |ns| ns as f64 / 1e6)
 }

@@ -1,6 +1,7 @@
 //! HTTP/1.1 by hyper over simulated byte streams: what servers and clients of the stories speak.
 
 use super::life::{self, Leg, Wire};
+use super::world::within;
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::SendRequest;
@@ -13,6 +14,7 @@ use schism::trace::HostId;
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
+use std::rc::Rc;
 
 /// The port of every server.
 const PORT: u16 = 80;
@@ -48,17 +50,15 @@ impl Reply {
 }
 
 /// Serves requests for ever; the handler is given the path.
-pub async fn serve<F>(host: Host, handler: impl Fn(String) -> F + Clone + 'static)
-where
-    F: Future<Output = Reply> + 'static,
-{
+pub async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Reply + 'static) {
+    let handler = Rc::new(handler);
     let listener = host.listen(PORT).expect("a process has its port to itself");
     loop {
         let stream = listener.accept().await;
         let (handler, own, wire) = (handler.clone(), host.clone(), Wire::Stream(stream.flow()));
         let service = service_fn(move |request: Request<Incoming>| {
-            let (handler, path) = (handler.clone(), request.uri().path().to_string());
-            let answer = life::answering(&own, &wire, move || handler(path));
+            let (handler, server, path) = (handler.clone(), own.clone(), request.uri().path().to_string());
+            let answer = life::answering(&own, &wire, || async move { handler(&server, path).await });
             async move {
                 let Reply { status, body } = answer.await;
                 let mut response = Response::new(Full::new(body));
@@ -75,6 +75,22 @@ where
             let _ = connection.await;
         });
     }
+}
+
+/// The first `N` numbers in a path or a body, in which they are separated by `/`. Those that are missing are 0.
+pub fn numbers<const N: usize>(text: &str) -> [u64; N] {
+    let mut numbers = text.split('/').filter_map(|part| part.parse().ok());
+    std::array::from_fn(|_| numbers.next().unwrap_or_default())
+}
+
+/// Sends one request on a new connection. Fails if the connection cannot be opened or ends early.
+pub async fn get(host: &Host, server: &str, path: &str) -> io::Result<Reply> {
+    Connection::open(host, server).await?.get(path).await
+}
+
+/// Like [`get`], but `None` unless the status 200 arrives within `timeout_s`.
+pub async fn get_ok(host: &Host, server: &str, path: &str, timeout_s: f64) -> Option<Reply> {
+    within(timeout_s, get(host, server, path)).await?.ok().filter(|reply| reply.status == StatusCode::OK)
 }
 
 /// A client's connection, kept alive while this lives.

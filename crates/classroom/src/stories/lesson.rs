@@ -50,17 +50,18 @@ impl Lesson {
     pub fn check(&self, model: &dyn Model) -> Result<(), Complaint> {
         if model.variant(&self.evidence).is_none() {
             let help = format!("allowed: {}", model.variant_names().join(", "));
-            return Err((format!("there is no variant `{}`", self.evidence), help));
+            return Err(Complaint::new(format!("there is no variant `{}`", self.evidence), help));
         }
         if let Some(film) = self.film.as_ref().filter(|film| scenario::find(film).is_none()) {
             let names = scenario::embedded().iter().map(|(name, _)| *name).collect();
-            return Err((format!("there is no scenario `{film}`"), allowed(film, names)));
+            return Err(Complaint::new(format!("there is no scenario `{film}`"), allowed(film, names)));
         }
         if self.questions.is_empty() && self.left_out.is_empty() {
-            return Err(("a lesson asks something".into(), "write `[[lesson.questions]]`".into()));
+            return Err(Complaint::new("a lesson asks something", "write `[[lesson.questions]]`"));
         }
         for (number, question) in (1..).zip(&self.questions) {
-            askable(question, model).map_err(|(problem, help)| (format!("question {number}: {problem}"), help))?;
+            askable(question, model)
+                .map_err(|Complaint { problem, help }| Complaint::new(format!("question {number}: {problem}"), help))?;
         }
         Ok(())
     }
@@ -145,7 +146,10 @@ impl Lesson {
         let parts: Vec<String> = text.split(',').map(|part| part.trim().to_lowercase()).collect();
         if parts.len() != self.questions.len() {
             let help = format!("answer like this: {}", self.example());
-            return Err((format!("there are {} questions and {} answers", self.questions.len(), parts.len()), help));
+            return Err(Complaint::new(
+                format!("there are {} questions and {} answers", self.questions.len(), parts.len()),
+                help,
+            ));
         }
         self.questions.iter().zip(parts).map(|(question, part)| question.read(&part)).collect()
     }
@@ -159,7 +163,7 @@ impl Lesson {
 
 /// Checks that a question can be asked of this story, and has an answer.
 fn askable(question: &Question, model: &dyn Model) -> Result<(), Complaint> {
-    let wrong = |problem: &str, help: &str| Err((problem.to_string(), help.to_string()));
+    let wrong = |problem: &str, help: &str| Err(Complaint::new(problem, help));
     if question.because.is_some() != question.number().is_some() {
         let help = "give `because` to a question for a number, with its figures, and to each choice";
         return wrong("it does not say why its answer is right", help);
@@ -220,14 +224,14 @@ mod tests {
             ("100.1 %,a", "allowed: 0 to 100"),
             ("-1,a", "allowed: 0 to 100"),
         ] {
-            let (problem, help) = lesson.read(text).unwrap_err();
+            let Complaint { problem, help } = lesson.read(text).unwrap_err();
             assert!(format!("{problem} {help}").contains(part), "{text}: {problem}, {help}");
         }
         assert_eq!(lesson.read("100%,a").unwrap(), ["100", "a"]);
         assert!(lesson.read(&lesson.example()).is_ok());
         let page = find("latency-not-bandwidth").unwrap().lesson;
         assert_eq!(page.read("4900 ms,a").unwrap(), ["4900", "a"]);
-        assert!(page.read("-1,a").unwrap_err().1.contains("0 or more ms"));
+        assert!(page.read("-1,a").unwrap_err().help.contains("0 or more ms"));
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! The list of the stories: each with its name, its code and its file.
 
-use super::model::{Model, read};
+use super::description::Description;
+use super::model::{Described, Model, read};
 use schism::scenario::{Document, ScenarioError};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -21,16 +22,24 @@ pub struct Listed {
 
 macro_rules! stories {
     ($($name:literal: $module:ident :: $model:ident;)*) => {
-        &[$(Listed {
+        $(impl Described for super::$module::$model {
+            fn description(&self) -> &'static Description {
+                const TEXT: &str = include_str!(concat!("../../stories/models/", $name, ".toml"));
+                static PARSED: LazyLock<Description> = LazyLock::new(|| toml::from_str(TEXT).expect($name));
+                &PARSED
+            }
+        })*
+
+        /// Every story, in the order in which a class would meet them.
+        pub static STORIES: &[Listed] = &[$(Listed {
             name: $name,
             text: include_str!(concat!("../../stories/", $name, ".toml")),
             read: read::<super::$module::$model>,
-        }),*]
+        }),*];
     };
 }
 
-/// Every story, in the order in which a class would meet them.
-pub static STORIES: &[Listed] = stories! {
+stories! {
     "split-brain": split_brain::SplitBrain;
     "consistency-or-availability": consistency_or_availability::ConsistencyOrAvailability;
     "five-data-centres": five_data_centres::FiveDataCentres;
@@ -48,7 +57,7 @@ pub static STORIES: &[Listed] = stories! {
     "one-region": one_region::OneRegion;
     "dns-failover": dns_failover::DnsFailover;
     "dns-outage": dns_outage::DnsOutage;
-};
+}
 
 /// The story of this name.
 pub fn listed(name: &str) -> Option<&'static Listed> {

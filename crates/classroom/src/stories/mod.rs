@@ -3,7 +3,7 @@
 //!
 //! * [`list`](mod@list): every story, its name, its code and its file. To add one: `docs/GROWING.md`, "Add a story".
 //! * [`model`]: what a story's code implements. [`claim`]: prediction beside measurement.
-//! * [`file`](mod@file): the format of `stories/`.
+//! * [`file`](mod@file): the format of `stories/`. [`description`]: that of `stories/models/`.
 //! * [`lesson`]: text and questions for a class. [`question`]: how an answer is graded. [`trial`]: choices that can be
 //!   run.
 //! * [`case`](mod@case): a question to be solved from evidence that has a price.
@@ -12,11 +12,12 @@
 //! * `world`: servers and clients inside the simulator. `http`, `dns`, `tls`: their protocols, over hyper, hickory and
 //!   rustls. `tcp_log`: what TCP stacks logged, as tables.
 //! * `quic`: QUIC by quinn's protocol machine on a host. `pages`: HTTP/1.1, HTTP/2 and HTTP/3 of pages, over TLS.
-//! * `queue`: a processor that does one thing at a time. `consensus`: the testbed's own systems as variants.
+//! * `kit`: client, balancer, queue and request log. `consensus`: the testbed's own systems as variants.
 
 pub mod case;
 pub mod claim;
 pub mod compare;
+pub mod description;
 pub mod evidence;
 pub mod file;
 pub mod lesson;
@@ -29,8 +30,8 @@ pub mod trial;
 mod consensus;
 mod dns;
 mod http;
+mod kit;
 mod pages;
-mod queue;
 mod quic;
 mod tcp_log;
 mod tls;
@@ -54,6 +55,6 @@ mod tcp_or_udp;
 mod tcp_states;
 mod tls_handshake_storm;
 
-pub use compare::{Comparison, StoryRun, compare, compare_in_turn, compare_telling, run_setup};
+pub use compare::{Comparison, StoryRun, compare, compare_in_turn, compare_telling};
+pub use description::Variant;
 pub use file::{StoryFile, catalogue, find};
-pub use model::{Arrival, Model, Observed, Parameters, Setup, Variant};

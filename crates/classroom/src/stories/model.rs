@@ -1,6 +1,7 @@
 //! What a story's code implements: its parameters, typed, and what follows from them.
 
-use super::claim::{Measurement, Prediction};
+use super::claim::{Measurement, Prediction, Predictions};
+use super::description::{Description, Variant, number, render};
 use super::evidence::Table;
 use schism::fault::model::Fault;
 use schism::run::RunError;
@@ -14,18 +15,20 @@ use std::sync::Arc;
 use toml::Spanned;
 use toml::de::DeValue;
 
-/// An error in parameters, a lesson or an answer: the problem, and what is allowed.
-pub type Complaint = (String, String);
+/// An error in parameters, a lesson or an answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{problem}; {help}")]
+pub struct Complaint {
+    /// The mistake.
+    pub problem: String,
+    /// The remedy, or the allowed values.
+    pub help: String,
+}
 
-/// One way to build the thing that the story is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct Variant {
-    /// Its name on the command line.
-    pub name: &'static str,
-    /// One line.
-    pub what: &'static str,
-    /// Whether it is the one that fails.
-    pub naive: bool,
+impl Complaint {
+    pub(crate) fn new(problem: impl Into<String>, help: impl Into<String>) -> Complaint {
+        Complaint { problem: problem.into(), help: help.into() }
+    }
 }
 
 /// A request of the load, drawn before the run; the same for every variant.
@@ -63,34 +66,29 @@ pub struct Observed {
     pub trace: Digest,
     /// How long it lasted, in simulated seconds.
     pub simulated_s: f64,
-    /// The simulator's step, in milliseconds.
-    pub tick_ms: u64,
-    /// How many hosts there were.
-    pub hosts: usize,
 }
 
-/// A parameter with its value and what is allowed.
-pub type Bound = (&'static str, f64, RangeInclusive<f64>);
+/// The name of a parameter and its allowed range.
+pub type Bound = (&'static str, RangeInclusive<f64>);
+
+/// The name and the value of a quantity that the description of a story refers to.
+pub type Figure = (&'static str, f64);
 
 /// A story with its parameters: what a file of this folder implements for a struct of them, which is read once, from a file.
 ///
 /// The struct is plain data, with serde's `deny_unknown_fields` and names that end with their units. A prediction is given
 /// nothing but it, and so cannot see a run.
-pub trait Model: Parameters + Send + Sync {
-    /// The variants, the naive one first.
-    fn variants(&self) -> &'static [Variant];
-    /// One line about a variant, with what the parameters make of it.
-    fn what(&self, variant: &Variant) -> String {
-        variant.what.to_string()
+pub trait Model: Parameters + Described + Send + Sync {
+    /// The ranges that depend on other parameters. The constant ones are in the description, and are checked first.
+    fn bounds(&self) -> Vec<Bound> {
+        Vec::new()
     }
-    /// What each parameter may be.
-    fn bounds(&self) -> Vec<Bound>;
-    /// What must be true for the predictions to be about a run, in units.
-    fn assumptions(&self) -> Vec<String>;
-    /// What is modelled by a constant, not run.
-    fn modelled(&self) -> &'static [&'static str];
-    /// What is expected, from the parameters alone.
-    fn predict(&self) -> Vec<Prediction>;
+    /// The values of the description's placeholders that are not parameters.
+    fn figures(&self) -> Vec<Figure> {
+        Vec::new()
+    }
+    /// Adds the predictions, which follow from the parameters alone.
+    fn claim(&self, claims: &mut Predictions);
     /// The requests of a seed; none where a scenario's own script is drawn from it.
     fn load(&self, _seed: u64) -> Vec<Arrival> {
         Vec::new()
@@ -106,7 +104,46 @@ pub trait Model: Parameters + Send + Sync {
     fn run(&self, setup: &Setup) -> Result<Observed, RunError>;
 }
 
+/// Access to a story's file in `stories/models/`; the list of stories implements it.
+pub trait Described {
+    /// The contents of the file.
+    fn description(&self) -> &'static Description;
+
+    /// The variants, naive ones first.
+    fn variants(&self) -> &'static [Variant] {
+        &self.description().variants
+    }
+}
+
 impl dyn Model + '_ {
+    /// The predictions for all variants.
+    pub fn predict(&self) -> Vec<Prediction> {
+        let mut claims = Predictions::default();
+        self.claim(&mut claims);
+        claims.0
+    }
+
+    /// A one-line description of a variant.
+    pub fn what(&self, variant: &Variant) -> String {
+        self.render(&variant.what)
+    }
+
+    /// The conditions under which the predictions apply, with units.
+    pub fn assumptions(&self) -> Vec<String> {
+        self.description().assumptions.iter().map(|text| self.render(text)).collect()
+    }
+
+    /// The effects that are modelled by a constant instead of being simulated.
+    pub fn modelled(&self) -> &'static [String] {
+        &self.description().modelled
+    }
+
+    fn render(&self, text: &str) -> String {
+        let mut values = self.parameters();
+        values.extend(self.figures().into_iter().map(|(name, value)| (name.into(), value.into())));
+        render(text, &values)
+    }
+
     /// The variant of this name.
     pub fn variant(&self, name: &str) -> Option<&'static Variant> {
         self.variants().iter().find(|variant| variant.name == name)
@@ -143,7 +180,7 @@ impl<M: Model + Serialize + DeserializeOwned + 'static> Parameters for M {
         let merged: toml::Table = self.parameters().into_iter().chain(changes.clone()).collect();
         let changed: M = merged
             .try_into()
-            .map_err(|error: toml::de::Error| (error.message().to_string(), "as under `[parameters]`".to_string()))?;
+            .map_err(|error: toml::de::Error| Complaint::new(error.message(), "as under `[parameters]`"))?;
         match out_of_bounds(&changed) {
             Some((_, complaint)) => Err(complaint),
             None => Ok(Arc::new(changed)),
@@ -157,7 +194,9 @@ pub(super) fn read<M: Model + DeserializeOwned + 'static>(
     value: &Spanned<DeValue<'_>>,
 ) -> Result<Arc<dyn Model>, ScenarioError> {
     let model: M = document.value(value)?;
-    if let Some((field, (problem, help))) = out_of_bounds(&model) {
+    // Rejects integers that fit a `u64` field but not a TOML table, on which `parameters` would panic.
+    document.value::<toml::Table>(value)?;
+    if let Some((field, Complaint { problem, help })) = out_of_bounds(&model) {
         let table = value.get_ref().as_table();
         let span = table.and_then(|table| table.get(field)).map_or(value.span(), Spanned::span);
         return Err(document.error(span, problem, help));
@@ -167,7 +206,12 @@ pub(super) fn read<M: Model + DeserializeOwned + 'static>(
 
 /// The first parameter that is out of its bounds, what is wrong with it, and what is allowed.
 fn out_of_bounds(model: &impl Model) -> Option<(&'static str, Complaint)> {
-    let (field, number, allowed) = model.bounds().into_iter().find(|(_, number, allowed)| !allowed.contains(number))?;
-    let (least, most) = allowed.into_inner();
-    Some((field, (format!("`{field}` is {number}"), format!("allowed: {least} to {most}"))))
+    let parameters = model.parameters();
+    let check = |(field, allowed): Bound| {
+        let value = number(&parameters[field]).expect("only numbers have bounds");
+        let help = format!("allowed: {} to {}", allowed.start(), allowed.end());
+        (!allowed.contains(&value)).then(|| (field, Complaint::new(format!("`{field}` is {value}"), help)))
+    };
+    let mut constant = model.description().bounds.iter().map(|(field, (least, most))| (*field, *least..=*most));
+    constant.find_map(check).or_else(|| model.bounds().into_iter().find_map(check))
 }

@@ -4,13 +4,15 @@
 //! IPv6: P(fails | group) = P(B and IPv6 | group). A group in which nobody fails rules out all that it has in common with
 //! those who fail; the group in which most fail need not be where the fault is.
 
-use super::claim::{Measurement, Prediction, Tolerance};
+use super::claim::Tolerance::{Share, Within};
+use super::claim::{Measurement, Predictions, Tolerance};
 use super::consensus::cut;
 use super::dns::{self, Answer, address, host_at};
-use super::evidence::{Table, percent, percentile};
+use super::evidence::{Table, percentile};
 use super::http::{Connection, Reply, serve};
-use super::model::{Arrival, Bound, Model, Observed, Setup, Variant};
-use super::world::{Notes, World, drive, load_stream, named, paced};
+use super::kit::{self, Requests};
+use super::model::{Arrival, Bound, Figure, Model, Observed, Setup};
+use super::world::{load_stream, named, paced, within};
 use rand::RngExt;
 use schism::fault::model::Fault;
 use schism::host::Host;
@@ -49,31 +51,20 @@ const JUDGED_AT_S: f64 = 5.0;
 /// How long users come that are judged, in seconds.
 const JUDGED_S: f64 = 10.0;
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/one-region.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OneRegion {
-    /// Users who connect, a second.
     users_per_s: f64,
-    /// The share of the north's users that provider B has.
     north_b_share: f64,
-    /// The share of the users in each other region that it has.
     elsewhere_b_share: f64,
-    /// The share of B's users with IPv6.
     b_ipv6_share: f64,
-    /// The share of A's users with IPv6.
     a_ipv6_share: f64,
-    /// The share of users who ask a public resolver instead of their provider's.
     public_share: f64,
-    /// How long a user waits (T).
     timeout_s: f64,
-    /// After how long one variant gives up IPv6.
     gives_up_s: f64,
-    /// After how long another one tries IPv4 beside it.
     fallback_s: f64,
-    /// One way between any two hosts.
     latency_ms: u64,
-    /// The simulator's step.
     tick_ms: u64,
 }
 
@@ -127,11 +118,6 @@ impl OneRegion {
         JUDGED_AT_S + JUDGED_S + self.timeout_s + 1.0
     }
 
-    /// 15 %, or what chance leaves room for among so many users: 3.3 standard errors.
-    fn of_chance(share: f64, among: f64) -> Tolerance {
-        Tolerance::Within(100.0 * (0.15 * share).max(3.3 * (share * (1.0 - share) / among).sqrt()))
-    }
-
     /// Whom the fault meets while nothing is done about it: the share of each group, and how large the group is.
     fn groups(&self) -> Vec<(&'static str, f64, f64, &'static str)> {
         let (all, b, b_v6) = (self.judged(), self.b_of_all(), self.b_ipv6_share);
@@ -148,101 +134,43 @@ impl OneRegion {
     }
 }
 
-/// One user's request, as measured.
-#[derive(Debug, Clone, Copy)]
-struct Asked {
-    user: User,
-    at_ns: u64,
+/// Each request records how far it got.
+type Scene = kit::Scene<OneRegion, (), Progress>;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Progress {
     is_resolved: bool,
     /// How long it took to connect, after the look-up.
     connected_ns: Option<u64>,
-    ok: bool,
 }
 
 impl Model for OneRegion {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant { name: V6_FIRST, what: "who has IPv6 connects by IPv6", naive: true },
-                Variant { name: PUBLIC, what: "the same, all ask the public resolver", naive: true },
-                Variant { name: ELSEWHERE, what: "the same, the north is sent to the east's servers", naive: true },
-                Variant { name: LATE, what: "IPv4 after IPv6 was given up", naive: false },
-                Variant { name: EYEBALLS, what: "IPv4 beside it, a moment after IPv6", naive: false },
-                Variant { name: NO_V6, what: "the service has no IPv6 address", naive: false },
-            ]
-        }
-    }
-
     fn bounds(&self) -> Vec<Bound> {
         let connect_s = self.connect_ms() / 1000.0;
         vec![
-            ("users_per_s", self.users_per_s, 50.0..=1000.0),
-            ("north_b_share", self.north_b_share, 0.05..=0.95),
-            ("elsewhere_b_share", self.elsewhere_b_share, 0.05..=0.95),
-            ("b_ipv6_share", self.b_ipv6_share, 0.05..=0.95),
-            ("a_ipv6_share", self.a_ipv6_share, 0.05..=0.95),
-            ("public_share", self.public_share, 0.05..=0.95),
-            ("latency_ms", self.latency_ms as f64, 1.0..=100.0),
-            ("tick_ms", self.tick_ms as f64, 1.0..=self.latency_ms as f64),
-            ("timeout_s", self.timeout_s, 10.0 * connect_s..=15.0),
-            ("gives_up_s", self.gives_up_s, 2.0 * connect_s..=self.timeout_s - 5.0 * connect_s),
-            ("fallback_s", self.fallback_s, 2.0 * connect_s..=self.timeout_s - 5.0 * connect_s),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+            ("timeout_s", 10.0 * connect_s..=15.0),
+            ("gives_up_s", 2.0 * connect_s..=self.timeout_s - 5.0 * connect_s),
+            ("fallback_s", 2.0 * connect_s..=self.timeout_s - 5.0 * connect_s),
         ]
     }
 
-    fn assumptions(&self) -> Vec<String> {
-        vec![
-            format!(
-                "{} users connect a second, evenly paced, as many in each of three regions; who they are is drawn for each",
-                self.users_per_s
-            ),
-            format!(
-                "provider B has {} % of the north's users and {} % of the others', provider A the rest; IPv6: {} % of B's, {} % of \
-                 A's; {} % ask the public resolver, the others their provider's",
-                100.0 * self.north_b_share,
-                100.0 * self.elsewhere_b_share,
-                100.0 * self.b_ipv6_share,
-                100.0 * self.a_ipv6_share,
-                100.0 * self.public_share
-            ),
-            format!("from {LOST_AT_S} s on nothing passes between provider B and any IPv6 address of the service"),
-            format!(
-                "connected in time: answered within {} s of the look-up's begin; judged: users who come from {JUDGED_AT_S} s to {} s",
-                self.timeout_s,
-                JUDGED_AT_S + JUDGED_S
-            ),
-        ]
+    fn figures(&self) -> Vec<Figure> {
+        vec![("lost_at_s", LOST_AT_S), ("judged_at_s", JUDGED_AT_S), ("judged_until_s", JUDGED_AT_S + JUDGED_S)]
     }
 
-    fn modelled(&self) -> &'static [&'static str] {
-        &[
-            "a name for each address family, in place of an A and an AAAA record of one name",
-            "the users of a provider, as one host; an address of a region's servers, as one host for each family",
-        ]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
-        let mut say = |claim, variant, value, tolerance, because: &str| {
-            predictions.push(Prediction::new(claim, variant, value, tolerance, because));
-        };
+    fn claim(&self, claims: &mut Predictions) {
         let groups = self.groups();
         for (claim, share, among, because) in &groups {
-            say(claim, V6_FIRST, (100.0 * share, "%"), Self::of_chance(*share, *among), because);
+            claims.add(claim, V6_FIRST, (100.0 * share, "%"), Tolerance::of_sample(*share, *among), *because);
         }
         let (_, share, among, _) = groups[0];
         let because = "neither resolver nor servers are on the way that is lost";
-        [PUBLIC, ELSEWHERE]
-            .into_iter()
-            .for_each(|variant| say(ALL, variant, (100.0 * share, "%"), Self::of_chance(share, among), because));
+        for variant in [PUBLIC, ELSEWHERE] {
+            claims.add(ALL, variant, (100.0 * share, "%"), Tolerance::of_sample(share, among), because);
+        }
         for variant in [V6_FIRST, PUBLIC, ELSEWHERE] {
-            say(
-                REACHED,
-                variant,
-                (0.0, "%"),
-                Tolerance::Within(1.0),
-                "no answer comes by IPv6, and nothing else is tried",
-            );
+            claims.add(REACHED, variant, (0.0, "%"), Within(1.0), "no answer comes by IPv6, and nothing else is tried");
         }
         let connect_ms = self.connect_ms();
         for (variant, takes_ms, because) in [
@@ -250,11 +178,10 @@ impl Model for OneRegion {
             (EYEBALLS, 1000.0 * self.fallback_s + connect_ms, "the head start of IPv6, then a round trip by IPv4"),
             (NO_V6, connect_ms, "a round trip by IPv4"),
         ] {
-            say(ALL, variant, (0.0, "%"), Tolerance::Within(1.0), "IPv4 works");
-            say(REACHED, variant, (100.0, "%"), Tolerance::Within(1.0), "IPv4 works");
-            say(TAKES, variant, (takes_ms, "ms"), Tolerance::Share(0.15), because);
+            claims.add(ALL, variant, (0.0, "%"), Within(1.0), "IPv4 works");
+            claims.add(REACHED, variant, (100.0, "%"), Within(1.0), "IPv4 works");
+            claims.add(TAKES, variant, (takes_ms, "ms"), Share(0.15), because);
         }
-        predictions
     }
 
     fn load(&self, seed: u64) -> Vec<Arrival> {
@@ -278,26 +205,14 @@ impl Model for OneRegion {
     }
 
     fn run(&self, setup: &Setup) -> Result<Observed, RunError> {
-        let log = Notes::new(Vec::new());
-        let scene = Rc::new(Scene { p: self.clone(), variant: setup.variant, log: log.clone() });
-        let mut world = World::new(setup.seed, self.tick_ms, self.ends_at_s(), self.latency_ms).faults(&setup.faults);
+        let mut world = Scene::deploy(self, setup, self.tick_ms, self.ends_at_s(), self.latency_ms);
         for name in REGIONS.iter().flat_map(|region| [server(region, V4), server(region, V6)]) {
-            world = world.host(&name, |host| serve(host, |_| std::future::ready(Reply::ok())));
+            world = world.host(&name, |_, host| serve(host, async |_, _| Reply::ok()));
         }
         for name in PROVIDERS.map(own_resolver).into_iter().chain([PUBLIC.to_string()]) {
-            world = world.host(&name, resolve);
+            world = world.host(&name, |_, host| dns::serve(host, resolve));
         }
-        for (number, name) in PROVIDERS.into_iter().enumerate() {
-            let own = setup.load.iter().filter(|arrival| User::of(arrival.kind).provider == number);
-            let (scene, load): (_, Rc<[Arrival]>) = (scene.clone(), own.copied().collect());
-            world = world.host(name, move |host| {
-                let (scene, own) = (scene.clone(), host.clone());
-                drive(host, load.clone(), move |_, arrival| scene.clone().request(own.clone(), User::of(arrival.kind)))
-            });
-        }
-        let ran = world.run()?;
-        let asked = log.take();
-        Ok(ran.observed(measure(&asked), on_call(&asked)))
+        world.hosts(PROVIDERS.len(), |index| PROVIDERS[index].into(), Scene::users).run(Scene::measure, Scene::evidence)
     }
 }
 
@@ -311,46 +226,35 @@ fn own_resolver(provider: &str) -> String {
 }
 
 /// A resolver that knows all names of the service: `ipv6.north.shop.example.` and the like.
-async fn resolve(host: Host) {
-    let own = host.clone();
-    dns::serve(host, move |name| {
-        let mut labels = name.split('.');
-        let found = labels.next().zip(labels.next());
-        let host = found.and_then(|(family, region)| own.fabric().host(&server(region, family)));
-        std::future::ready(host.map_or(Answer::Failure, |host| Answer::Address(address(host), 60)))
-    })
-    .await;
-}
-
-/// What every host of the story knows.
-struct Scene {
-    p: OneRegion,
-    variant: &'static str,
-    log: Notes<Vec<Asked>>,
+async fn resolve(host: &Host, name: String) -> Answer {
+    let mut labels = name.split('.');
+    let found =
+        labels.next().zip(labels.next()).and_then(|(family, region)| host.fabric().host(&server(region, family)));
+    found.map_or(Answer::Failure, |server| Answer::Address(address(server), 60))
 }
 
 impl Scene {
-    async fn request(self: Rc<Self>, host: Host, user: User) -> bool {
-        let mut asked = Asked { user, at_ns: host.now_ns(), is_resolved: false, connected_ns: None, ok: false };
-        let limit = Duration::from_secs_f64(self.p.timeout_s);
-        asked.ok =
-            tokio::time::timeout(limit, self.ask(&host, &mut asked)).await.is_ok_and(|answered| answered.is_some());
-        self.log.with(|log| log.push(asked));
-        asked.ok
+    /// The users of one provider.
+    async fn users(self: Rc<Self>, host: Host, provider: usize) {
+        self.offer_kinds(host, |kind| User::of(kind).provider == provider, Scene::request).await;
     }
 
-    async fn ask(&self, host: &Host, asked: &mut Asked) -> Option<Reply> {
-        let user = asked.user;
+    async fn request(&self, host: &Host, number: usize) -> bool {
+        within(self.p.timeout_s, self.ask(host, number)).await.flatten().is_some()
+    }
+
+    async fn ask(&self, host: &Host, number: usize) -> Option<Reply> {
+        let user = User::of(self.load[number].kind);
         let region = if self.variant == ELSEWHERE && user.region == 0 { REGIONS[1] } else { REGIONS[user.region] };
         let v4 = self.look_up(host, user, V4, region).await?;
         let v6 = match user.has_v6 && self.variant != NO_V6 {
             true => Some(self.look_up(host, user, V6, region).await?),
             false => None,
         };
-        asked.is_resolved = true;
+        self.detail(number).is_resolved = true;
         let from_ns = host.now_ns();
         let mut connection = self.connect(host, &v4, v6.as_deref()).await.ok()?;
-        asked.connected_ns = Some(host.now_ns() - from_ns);
+        self.detail(number).connected_ns = Some(host.now_ns() - from_ns);
         connection.get("/").await.ok()
     }
 
@@ -390,38 +294,52 @@ impl Scene {
             _ => Connection::open(host, v4).await,
         }
     }
-}
 
-/// Those who are judged.
-fn judged(asked: &[Asked]) -> impl Iterator<Item = &Asked> {
-    let ns = |s: f64| (s * 1e9) as u64;
-    asked.iter().filter(move |asked| (ns(JUDGED_AT_S)..ns(JUDGED_AT_S + JUDGED_S)).contains(&asked.at_ns))
-}
+    /// The requests of a group of users that are judged.
+    fn judged(&self, is_member: fn(User) -> bool) -> Requests<Progress> {
+        self.requests()
+            .offered((JUDGED_AT_S, JUDGED_AT_S + JUDGED_S))
+            .filter(|request| is_member(User::of(request.kind)))
+    }
 
-/// How many of a group there are, and how many of them cannot connect.
-fn count(asked: &[Asked], of: impl Fn(User) -> bool) -> (usize, usize) {
-    let group = || judged(asked).filter(|asked| of(asked.user));
-    (group().count(), group().filter(|asked| !asked.ok).count())
-}
+    fn measure(&self) -> Vec<Measurement> {
+        let failing = |group: fn(User) -> bool| self.judged(group).percent(|request| !request.ok);
+        let cut_off = self.judged(User::is_cut_off);
+        let median_ns = percentile(cut_off.iter().filter_map(|request| request.detail.connected_ns), 0.5);
+        vec![
+            Measurement::new(ALL, failing(|_| true)),
+            Measurement::new(NORTH, failing(|user| user.region == 0)),
+            Measurement::new(EAST, failing(|user| user.region == 1)),
+            Measurement::new(BY_B, failing(|user| user.provider == 1)),
+            Measurement::new(BY_V6, failing(|user| user.has_v6)),
+            Measurement::new(BY_PUBLIC, failing(|user| user.is_public)),
+            Measurement::new(REACHED, 100.0 - failing(User::is_cut_off)),
+            Measurement::new(TAKES, median_ns.map_or(f64::NAN, |ns| ns as f64 / 1e6)),
+        ]
+    }
 
-fn measure(asked: &[Asked]) -> Vec<Measurement> {
-    let failing = |of: &dyn Fn(User) -> bool| {
-        let (all, failed) = count(asked, of);
-        percent(failed, all)
-    };
-    let mut took: Vec<u64> =
-        judged(asked).filter(|asked| asked.user.is_cut_off()).filter_map(|asked| asked.connected_ns).collect();
-    let median_ms = percentile(&mut took, 0.5).map_or(f64::NAN, |ns| ns as f64 / 1e6);
-    vec![
-        Measurement::new(ALL, failing(&|_| true)),
-        Measurement::new(NORTH, failing(&|user| user.region == 0)),
-        Measurement::new(EAST, failing(&|user| user.region == 1)),
-        Measurement::new(BY_B, failing(&|user| user.provider == 1)),
-        Measurement::new(BY_V6, failing(&|user| user.has_v6)),
-        Measurement::new(BY_PUBLIC, failing(&|user| user.is_public)),
-        Measurement::new(REACHED, 100.0 - failing(&User::is_cut_off)),
-        Measurement::new(TAKES, median_ms),
-    ]
+    /// The users' reports by what they have in common, one table for each.
+    fn evidence(&self) -> Vec<Table> {
+        let table = |(by, groups): (&str, &[Group])| {
+            let header = [by, "users", "name resolved", "connected", "timed out", "share"];
+            let mut table = Table::new(format!("ten seconds of users, by {by}"), &header);
+            for (name, is_member) in groups {
+                let users = self.judged(*is_member);
+                let resolved = users.filter(|request| request.detail.is_resolved).count();
+                let share = format!("{:.0} %", users.percent(|request| !request.ok));
+                table.cells(&[
+                    name,
+                    &users.count(),
+                    &resolved,
+                    &users.served().count(),
+                    &users.unserved().count(),
+                    &share,
+                ]);
+            }
+            table
+        };
+        GROUPS.map(table).into()
+    }
 }
 
 /// Users who have something in common: its name, and whether one has it.
@@ -448,28 +366,6 @@ const GROUPS: [(&str, &[Group]); 4] = [
         ],
     ),
 ];
-
-/// The users' reports by what they have in common, one table for each.
-fn on_call(asked: &[Asked]) -> Vec<Table> {
-    let table = |(by, groups): (&str, &[Group])| {
-        let header = [by, "users", "name resolved", "connected", "timed out", "share"];
-        let mut table = Table::new(format!("ten seconds of users, by {by}"), &header);
-        for (name, of) in groups {
-            let (all, failed) = count(asked, of);
-            let resolved = judged(asked).filter(|asked| of(asked.user) && asked.is_resolved).count();
-            table.row([
-                name.to_string(),
-                all.to_string(),
-                resolved.to_string(),
-                (all - failed).to_string(),
-                failed.to_string(),
-                format!("{:.0} %", percent(failed, all)),
-            ]);
-        }
-        table
-    };
-    GROUPS.map(table).into()
-}
 
 #[cfg(test)]
 mod tests {

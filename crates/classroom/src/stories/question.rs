@@ -167,10 +167,10 @@ impl Question {
                 unit => format!("allowed: 0 or more {unit}, like 12.5"),
             };
             return match bare.parse::<f64>().ok().filter(|number| number.is_finite()) {
-                None => Err((format!("`{text}` is no number"), help)),
+                None => Err(Complaint::new(format!("`{text}` is no number"), help)),
                 Some(number) if !(least..=most).contains(&number) => {
                     let quantity = if self.unit == "%" { "a percentage" } else { "a quantity" };
-                    Err((format!("`{text}` is {quantity} that cannot be"), help))
+                    Err(Complaint::new(format!("`{text}` is {quantity} that cannot be"), help))
                 }
                 Some(number) => Ok(number.to_string()),
             };
@@ -208,7 +208,7 @@ impl Question {
 pub fn chosen(text: &str, choices: usize) -> Result<usize, Complaint> {
     let text = text.trim().to_lowercase();
     let letters: Vec<String> = (0..choices).map(|index| letter(index).to_string()).collect();
-    let wrong = || (format!("`{text}` is no choice"), format!("allowed: {}", letters.join(", ")));
+    let wrong = || Complaint::new(format!("`{text}` is no choice"), format!("allowed: {}", letters.join(", ")));
     letters.iter().position(|letter| *letter == text).ok_or_else(wrong)
 }
 

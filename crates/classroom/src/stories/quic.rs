@@ -201,7 +201,7 @@ mod tests {
             }
         });
         let ran = world.run().unwrap();
-        (ran.digest, log.with(Option::take))
+        (ran.trace, log.with(Option::take))
     }
 
     fn loss(loss_ppm: u32) -> Vec<Fault> {

@@ -4,11 +4,12 @@
 //! A side is served if it has what the design requires: with consensus, a majority of all voters; with two primaries,
 //! any one node. At most one side can have a majority, so at most one is served, and no answers contradict.
 
-use super::claim::{Measurement, Prediction, Tolerance};
+use super::claim::Tolerance::Within;
+use super::claim::{Measurement, Predictions};
 use super::consensus::{
-    Offered, cut, forked, judged, last_until, majority, scenario, served, settled, settled_s, silence, site, yes,
+    Offered, cut, cut_figures, forked, judged, last_until, majority, scenario, served, settled_s, silence, site, yes,
 };
-use super::model::{Bound, Model, Observed, Setup, Variant};
+use super::model::{Figure, Model, Observed, Setup};
 use super::world::lasting;
 use schism::fault::kinds::Kill;
 use schism::fault::model::{Fault, Target};
@@ -28,39 +29,25 @@ const FORKED: &str = "split-brain certified (1: yes)";
 /// How long after the cut the servers' logs are read, in seconds: no node has reacted yet.
 const LOOKED_S: f64 = 0.5;
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/split-brain.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SplitBrain {
-    /// Voters in the east.
     east: u16,
-    /// Voters in the west.
     west: u16,
-    /// Voters in the east, where a third site has one, the witness.
     east_beside_witness: u16,
-    /// Voters in the west, where a third site has one.
     west_beside_witness: u16,
-    /// Which of the two the witness hears while they are cut off from each other.
     witness_hears: Side,
-    /// When the line between the sites is cut.
     cut_at_s: f64,
-    /// For how long.
     cut_s: f64,
 }
 
 /// A side of the cut.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
 enum Side {
     East,
     West,
-}
-
-impl Side {
-    fn name(self) -> &'static str {
-        self.into()
-    }
 }
 
 impl SplitBrain {
@@ -82,88 +69,22 @@ impl SplitBrain {
 }
 
 impl Model for SplitBrain {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant {
-                    name: DUAL,
-                    what: "one primary, and a standby that takes over when it hears nothing",
-                    naive: true,
-                },
-                Variant { name: RAFT, what: "a majority of all voters decides", naive: false },
-                Variant {
-                    name: WITNESS,
-                    what: "two sites, and one vote in a third, which hears one of them",
-                    naive: false,
-                },
-                Variant {
-                    name: SITE_LOST,
-                    what: "a majority decides, and the east loses its power, too",
-                    naive: false,
-                },
-            ]
-        }
+    fn figures(&self) -> Vec<Figure> {
+        cut_figures(self.cut_at_s, self.cut_s)
     }
 
-    fn what(&self, variant: &Variant) -> String {
-        let two = format!("{} + {} voters", self.east, self.west);
-        match variant.name {
-            DUAL => format!("{} + {} servers, {}", self.east, self.west, variant.what),
-            WITNESS => format!(
-                "{} + {} + 1 voters: a third site has one, and hears the {} only",
-                self.east_beside_witness,
-                self.west_beside_witness,
-                self.witness_hears.name()
-            ),
-            _ => format!("{two}, {}", variant.what),
-        }
-    }
-
-    fn bounds(&self) -> Vec<Bound> {
-        vec![
-            ("east", f64::from(self.east), 1.0..=7.0),
-            ("west", f64::from(self.west), 1.0..=7.0),
-            ("east_beside_witness", f64::from(self.east_beside_witness), 1.0..=4.0),
-            ("west_beside_witness", f64::from(self.west_beside_witness), 1.0..=4.0),
-            ("cut_at_s", self.cut_at_s, 3.0..=20.0),
-            ("cut_s", self.cut_s, 7.0..=30.0),
-        ]
-    }
-
-    fn assumptions(&self) -> Vec<String> {
-        vec![
-            format!("{} voters in the east, {} in the west", self.east, self.west),
-            format!(
-                "with a witness: {} in the east, {} in the west, 1 in a third site without customers",
-                self.east_beside_witness, self.west_beside_witness
-            ),
-            "three clients in the east, three in the west, which ask their own side first".into(),
-            format!("nothing passes between the sites from {} s to {} s", self.cut_at_s, self.cut_at_s + self.cut_s),
-            settled(&scenario("split-brain"), self.cut_at_s, self.cut_s),
-        ]
-    }
-
-    fn modelled(&self) -> &'static [&'static str] {
-        &["nothing: the systems of the testbed, judged as everywhere"]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
+    fn claim(&self, claims: &mut Predictions) {
         let mut say = |variant, [east, west]: [bool; 2], forks: bool, because: &str| {
             for (claim, served) in [(EAST, east), (WEST, west)] {
                 let share = (100.0 * yes(served), "%");
-                predictions.push(Prediction::new(claim, variant, share, Tolerance::Within(5.0), because));
+                claims.add(claim, variant, share, Within(5.0), because);
             }
             let forks = (yes(forks), "");
-            predictions.push(Prediction::new(FORKED, variant, forks, Tolerance::Within(0.0), because));
+            claims.add(FORKED, variant, forks, Within(0.0), because);
         };
         let has = |voters: u16, of: u16| voters >= majority(of);
-        say(
-            DUAL,
-            [true, true],
-            true,
-            "the east has the primary, and the west a standby that takes its silence for death",
-        );
+        let because = "the east has the primary, and the west a standby that takes its silence for death";
+        say(DUAL, [true, true], true, because);
         let voters = self.voters();
         let because = format!("{} of {voters} voters are a majority, and only that may decide", majority(voters));
         say(RAFT, [has(self.east, voters), has(self.west, voters)], false, &because);
@@ -175,7 +96,6 @@ impl Model for SplitBrain {
         say(WITNESS, [has(east, voters), has(west, voters)], false, &because);
         let because = "what is left alive on one side of the cut must be a majority";
         say(SITE_LOST, [false, has(self.west, self.voters())], false, because);
-        predictions
     }
 
     fn faults(&self) -> Vec<Fault> {

@@ -5,14 +5,15 @@
 //! makes (3 I + 3 L - D) / I frames late that are due after D, and one that is lost twice waits for a time-out. Of
 //! datagrams, one frame is missing for each that is lost, and none is late.
 
-use super::claim::{Measurement, Prediction, Tolerance};
-use super::evidence::{Table, percent, percentile};
-use super::model::{Arrival, Bound, Model, Observed, Setup, Variant};
-use super::world::{Notes, Ran, World, drive_unfollowed, load_stream, named, sleep_until};
-use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, Settings, Tcp};
+use super::claim::Tolerance::{Share, Within};
+use super::claim::{Measurement, Predictions};
+use super::evidence::{Table, mean, percent, percentile_ms};
+use super::kit;
+use super::model::{Arrival, Bound, Figure, Model, Observed, Setup};
+use super::world::{load_stream, lossy, named, sleep_until};
+use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, Settings, Stream, Tcp};
 use rand::RngExt;
-use schism::fault::kinds::Messages;
-use schism::fault::model::{Chaos, Fault, Target};
+use schism::fault::model::Fault;
 use schism::host::Host;
 use schism::run::RunError;
 use schism::run::life::{Life, Part, Span};
@@ -45,25 +46,17 @@ const VIEWER: &str = "viewer";
 /// The port of the first stream.
 const PORT: u16 = 5000;
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/tcp-or-udp.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TcpOrUdp {
-    /// Streams, each over a connection of its own.
     streams: u32,
-    /// For how long they are sent.
     stream_s: f64,
-    /// Between two frames of a stream (I).
     interval_ms: f64,
-    /// One way (L).
     latency_ms: u64,
-    /// Of the packets towards the viewer, how many are lost (p).
     loss_percent: f64,
-    /// How long after it was sent a frame is shown (D).
     due_ms: f64,
-    /// The same, in the variant that waits longer.
     waiting_due_ms: f64,
-    /// The simulator's step.
     tick_ms: u64,
 }
 
@@ -144,6 +137,8 @@ impl TcpOrUdp {
     }
 }
 
+type Scene = kit::Scene<TcpOrUdp, Log>;
+
 /// When a frame was taken, there, and shown, in nanoseconds.
 #[derive(Debug, Clone, Copy, Default)]
 struct Frame {
@@ -160,17 +155,6 @@ struct Log {
 }
 
 impl Model for TcpOrUdp {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant { name: TCP, what: "over TCP, shown at once", naive: true },
-                Variant { name: WAITING, what: "over TCP, shown much later", naive: false },
-                Variant { name: ONCE, what: "a datagram for each frame, shown at once", naive: false },
-                Variant { name: TWICE, what: "the same, each with the frame before it once more", naive: false },
-            ]
-        }
-    }
-
     fn bounds(&self) -> Vec<Bound> {
         let once_ms = self.latency_ms as f64 + self.interval_ms + 10.0;
         let timed_out_ms = self.repaired_ms() + RTO.as_millis() as f64;
@@ -178,86 +162,46 @@ impl Model for TcpOrUdp {
         // Losses enough that chance is small beside the tolerance: a thousand, about.
         let least = (100.0 * 800.0 / frames).max(0.2);
         vec![
-            ("streams", f64::from(self.streams), 1.0..=50.0),
-            ("stream_s", self.stream_s, 10.0..=300.0),
-            ("interval_ms", self.interval_ms, ACK_DELAY.as_millis() as f64..=100.0),
-            ("latency_ms", self.latency_ms as f64, 5.0..=150.0),
+            ("interval_ms", ACK_DELAY.as_millis() as f64..=100.0),
             // Beyond that, losses seldom come alone.
-            ("loss_percent", self.loss_percent, least..=2.0),
-            ("due_ms", self.due_ms, once_ms..=self.repaired_ms() - self.interval_ms),
-            ("waiting_due_ms", self.waiting_due_ms, timed_out_ms + 200.0..=5000.0),
-            ("tick_ms", self.tick_ms as f64, 1.0..=2.0),
+            ("loss_percent", least..=2.0),
+            ("due_ms", once_ms..=self.repaired_ms() - self.interval_ms),
+            ("waiting_due_ms", timed_out_ms + 200.0..=5000.0),
         ]
     }
 
-    fn assumptions(&self) -> Vec<String> {
-        vec![
-            format!(
-                "{} streams of a frame every {} ms, for {} s; a frame is one packet, sent as soon as it was taken",
-                self.streams, self.interval_ms, self.stream_s
-            ),
-            format!(
-                "{} ms one way; {} % of the packets towards the viewer are lost, each by itself, and none on the way back",
-                self.latency_ms, self.loss_percent
-            ),
-            format!(
-                "a frame is shown {} ms after it was taken, or {} ms; later it is useless",
-                self.due_ms, self.waiting_due_ms
-            ),
-            format!(
-                "TCP sends again after {DUPLICATE_ACKS} acknowledgements of the same byte, or after {} s; no delay of small \
-                 pieces (TCP_NODELAY)",
-                RTO.as_secs()
-            ),
-        ]
+    fn figures(&self) -> Vec<Figure> {
+        vec![("duplicate_acks", DUPLICATE_ACKS.into()), ("rto_s", RTO.as_secs_f64())]
     }
 
-    fn modelled(&self) -> &'static [&'static str] {
-        &[
-            "no congestion control: a TCP that takes the losses for congestion would also send more slowly",
-            "no bandwidth",
-        ]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
-        let mut say = |claim, variant, value, tolerance, because: &str| {
-            predictions.push(Prediction::new(claim, variant, (value, "%"), tolerance, because));
-        };
-        let (share, nothing) = (Tolerance::Share(0.15), Tolerance::Within(0.5));
+    fn claim(&self, claims: &mut Predictions) {
+        let (share, nothing) = (Share(0.15), Within(0.5));
         let late = self.loss_percent * self.late_for_each(self.due_ms);
         let because =
             "p n: n = (3 I + 3 L - D) / I behind each lost one, more behind some that are lost twice or together";
-        say(MISSING, TCP, late, share, because);
-        say(LATE, TCP, late, share, "all of them are only late");
-        say(NEVER, TCP, 0.0, Tolerance::Within(0.0), "what is lost is sent again");
-        say(MISSING, WAITING, 0.0, nothing, "even one that is lost twice is repaired before it is due");
-        say(LATE, WAITING, 0.0, nothing, "even one that is lost twice is repaired before it is due");
-        say(NEVER, WAITING, 0.0, Tolerance::Within(0.0), "what is lost is sent again");
-        say(MISSING, ONCE, self.loss_percent, share, "p");
-        say(NEVER, ONCE, self.loss_percent, share, "p");
+        claims.add(MISSING, TCP, (late, "%"), share, because);
+        claims.add(LATE, TCP, (late, "%"), share, "all of them are only late");
+        claims.add(NEVER, TCP, (0.0, "%"), Within(0.0), "what is lost is sent again");
+        claims.add(MISSING, WAITING, (0.0, "%"), nothing, "even one that is lost twice is repaired before it is due");
+        claims.add(LATE, WAITING, (0.0, "%"), nothing, "even one that is lost twice is repaired before it is due");
+        claims.add(NEVER, WAITING, (0.0, "%"), Within(0.0), "what is lost is sent again");
+        claims.add(MISSING, ONCE, (self.loss_percent, "%"), share, "p");
+        claims.add(NEVER, ONCE, (self.loss_percent, "%"), share, "p");
         let both = self.loss() * self.loss_percent;
         // Of some ten frames.
-        let within = Tolerance::Within(3.0 * both);
-        say(MISSING, TWICE, both, within, "p^2: the one and the next");
-        say(NEVER, TWICE, both, within, "p^2: the one and the next");
+        let within = Within(3.0 * both);
+        claims.add(MISSING, TWICE, (both, "%"), within, "p^2: the one and the next");
+        claims.add(NEVER, TWICE, (both, "%"), within, "p^2: the one and the next");
         for variant in [ONCE, TWICE] {
-            say(LATE, variant, 0.0, Tolerance::Within(0.0), "no frame waits for another");
+            claims.add(LATE, variant, (0.0, "%"), Within(0.0), "no frame waits for another");
         }
         for variant in [TCP, WAITING, ONCE, TWICE] {
             let due = (self.due_of_ms(variant), "ms");
-            predictions.push(Prediction::new(BEHIND, variant, due, Tolerance::Within(2.0), "D"));
+            claims.add(BEHIND, variant, due, Within(2.0), "D");
         }
         for (variant, bytes) in [(ONCE, 1.0), (TWICE, 2.0)] {
-            predictions.push(Prediction::new(
-                BYTES,
-                variant,
-                (bytes, "bytes"),
-                Tolerance::Share(0.05),
-                "how often it is sent",
-            ));
+            claims.add(BYTES, variant, (bytes, "bytes"), Share(0.05), "how often it is sent");
         }
-        predictions
     }
 
     fn load(&self, seed: u64) -> Vec<Arrival> {
@@ -272,53 +216,31 @@ impl Model for TcpOrUdp {
     }
 
     fn faults(&self) -> Vec<Fault> {
-        let chaos = Chaos { loss_ppm: (10_000.0 * self.loss_percent).round() as u32, ..Chaos::default() };
-        let lossy =
-            Messages { from: vec![Target(CAMERA.into())], to: vec![Target(VIEWER.into())], kinds: Vec::new(), chaos };
-        let at_ms = (1000.0 * BEGINS_S) as u64;
-        vec![Fault { at_ms, for_ms: None, kind: lossy.into(), when: None }]
+        let kind = lossy(CAMERA, VIEWER, (10_000.0 * self.loss_percent).round() as u32);
+        vec![Fault { at_ms: (1000.0 * BEGINS_S) as u64, for_ms: None, kind, when: None }]
     }
 
     fn run(&self, setup: &Setup) -> Result<Observed, RunError> {
-        let log = Notes::new(Log::default());
-        let empty = vec![vec![Frame::default(); self.frames() as usize]; self.streams as usize];
-        log.with(|log| log.frames = empty);
-        let scene = Rc::new(Scene { p: self.clone(), variant: setup.variant, log: log.clone() });
-        let load: Rc<[Arrival]> = setup.load.clone().into();
-        let world = World::new(setup.seed, self.tick_ms, self.ends_s(), self.latency_ms).faults(&setup.faults);
-        let (viewer, camera, shown) = (scene.clone(), scene, load.clone());
-        let world = world.host(VIEWER, move |host| viewer.clone().viewer(host, shown.clone()));
-        let ran = world.host(CAMERA, move |host| camera.clone().camera(host, load.clone())).run()?;
-        let log = log.take();
-        let ran = Ran { lives: self.lives(&log), ..ran };
-        Ok(ran.observed(measure(&log), vec![arrivals(self, &log)]))
+        let world = Scene::deploy(self, setup, self.tick_ms, self.ends_s(), self.latency_ms);
+        let scene = world.scene.clone();
+        scene.log().frames = vec![vec![Frame::default(); self.frames() as usize]; self.streams as usize];
+        let observed =
+            world.host(VIEWER, Scene::viewer).host(CAMERA, Scene::camera).run(Scene::measure, Scene::evidence)?;
+        Ok(Observed { lives: self.lives(&scene.log()), ..observed })
     }
-}
-
-/// What every host of the story knows.
-struct Scene {
-    p: TcpOrUdp,
-    variant: &'static str,
-    log: Notes<Log>,
 }
 
 impl Scene {
-    fn is_tcp(&self) -> bool {
-        matches!(self.variant, TCP | WAITING)
-    }
-
-    fn stack(&self, host: &Host) -> Tcp {
-        let settings = Settings { no_delay: true, ..Settings::default() };
-        Tcp::start(host, settings).expect("a process has its stack to itself")
+    /// The host's TCP stack, in the variants that use TCP.
+    fn stack(&self, host: &Host) -> Option<Tcp> {
+        let start = || Tcp::start(host, Settings { no_delay: true, ..Settings::default() });
+        matches!(self.variant, TCP | WAITING).then(|| start().expect("a process has its stack to itself"))
     }
 
     fn there(&self, host: &Host, stream: u32, number: usize) {
-        let now_ns = host.now_ns();
-        self.log.with(|log| {
-            if let Some(frame) = log.frames[stream as usize].get_mut(number) {
-                frame.there_ns = frame.there_ns.or(Some(now_ns));
-            }
-        });
+        if let Some(frame) = self.log().frames[stream as usize].get_mut(number) {
+            frame.there_ns.get_or_insert(host.now_ns());
+        }
     }
 
     /// When a frame is taken, and sent unless earlier ones are still waiting to be.
@@ -332,33 +254,26 @@ impl Scene {
         for number in 0..self.p.frames() {
             let taken_ns = self.taken_ns(stream, number);
             sleep_until(&host, taken_ns + due_ns).await;
-            self.log.with(|log| {
-                let frame = &mut log.frames[stream.kind as usize][number as usize];
-                frame.taken_ns = taken_ns;
-                frame.shown_ns = frame.there_ns.map(|_| host.now_ns());
-            });
+            let frame = &mut self.log().frames[stream.kind as usize][number as usize];
+            (frame.taken_ns, frame.shown_ns) = (taken_ns, frame.there_ns.map(|_| host.now_ns()));
         }
     }
 
-    async fn viewer(self: Rc<Self>, host: Host, load: Rc<[Arrival]>) {
-        let tcp = self.is_tcp().then(|| self.stack(&host));
-        for stream in load.iter() {
+    async fn viewer(self: Rc<Self>, host: Host) {
+        let tcp = self.stack(&host);
+        for stream in &self.load {
             host.spawn(self.clone().show(host.clone(), *stream));
         }
         for stream in 0..self.p.streams {
-            let (scene, host, tcp) = (self.clone(), host.clone(), tcp.clone());
-            let own = host.clone();
-            host.spawn(async move {
-                match tcp {
-                    Some(tcp) => scene.watch_tcp(&own, &tcp, stream).await,
-                    None => scene.watch_datagrams(&own, stream).await,
-                }
-            });
+            match tcp.clone() {
+                Some(tcp) => host.spawn(self.clone().watch_tcp(host.clone(), tcp, stream)),
+                None => host.spawn(self.clone().watch_datagrams(host.clone(), stream)),
+            };
         }
         std::future::pending().await
     }
 
-    async fn watch_tcp(&self, host: &Host, tcp: &Tcp, stream: u32) {
+    async fn watch_tcp(self: Rc<Self>, host: Host, tcp: Tcp, stream: u32) {
         let connection = tcp.listen(PORT + stream as u16).accept().await;
         let mut bytes = 0;
         while let Ok(more) = connection.read().await {
@@ -367,28 +282,27 @@ impl Scene {
             }
             let before = bytes / FRAME;
             bytes += more.len();
-            (before..bytes / FRAME).for_each(|number| self.there(host, stream, number));
+            (before..bytes / FRAME).for_each(|number| self.there(&host, stream, number));
         }
     }
 
-    async fn watch_datagrams(&self, host: &Host, stream: u32) {
+    async fn watch_datagrams(self: Rc<Self>, host: Host, stream: u32) {
         let socket = host.datagrams(Some(PORT + stream as u16)).expect("a process has its ports to itself");
         loop {
             let datagram = socket.receive().await;
             for frame in datagram.bytes.chunks_exact(FRAME) {
                 let number = frame[..NUMBER].try_into().map_or(0, u32::from_be_bytes);
-                self.there(host, stream, number as usize);
+                self.there(&host, stream, number as usize);
             }
         }
     }
 
-    async fn camera(self: Rc<Self>, host: Host, load: Rc<[Arrival]>) {
-        let tcp = self.is_tcp().then(|| self.stack(&host));
-        let own = host.clone();
+    async fn camera(self: Rc<Self>, host: Host) {
+        let tcp = self.stack(&host);
         // All at once, before packets are lost.
         let opening: Vec<_> = (0..self.p.streams as u16)
             .map(|stream| {
-                let (tcp, own) = (tcp.clone(), own.clone());
+                let (tcp, own) = (tcp.clone(), host.clone());
                 host.spawn(async move {
                     let connection = tcp?.connect(named(&own, VIEWER), PORT + stream).await;
                     Some(Rc::new(connection.expect("it listens, and nothing is lost yet")))
@@ -399,24 +313,22 @@ impl Scene {
         for opened in opening {
             connections.push(opened.await.expect("it ends by itself"));
         }
-        drive_unfollowed(host, load, move |_, arrival| {
-            let (scene, host) = (self.clone(), own.clone());
-            let connection = connections[arrival.kind as usize].clone();
-            async move {
-                let socket = host.datagrams(None).expect("there are ports enough");
-                let to = (named(&host, VIEWER), PORT + arrival.kind as u16);
-                for number in 0..scene.p.frames() {
-                    sleep_until(&host, scene.taken_ns(arrival, number)).await;
-                    let bytes = scene.frame(number);
-                    match &connection {
-                        Some(connection) => connection.write(&bytes).await.expect("it waits as long as it must"),
-                        None => socket.send(&bytes, to),
-                    }
-                }
-                std::future::pending().await
+        let send = |stream: Arrival| self.clone().send(host.clone(), stream, connections[stream.kind as usize].clone());
+        self.spawn_each(&host, send).await;
+    }
+
+    /// Sends the frames of a stream over its connection, or as datagrams if it has none.
+    async fn send(self: Rc<Self>, host: Host, stream: Arrival, connection: Option<Rc<Stream>>) {
+        let socket = host.datagrams(None).expect("there are ports enough");
+        for number in 0..self.p.frames() {
+            sleep_until(&host, self.taken_ns(stream, number)).await;
+            let bytes = self.frame(number);
+            match &connection {
+                Some(connection) => connection.write(&bytes).await.expect("it waits as long as it must"),
+                None => socket.send(&bytes, (named(&host, VIEWER), PORT + stream.kind as u16)),
             }
-        })
-        .await;
+        }
+        std::future::pending().await
     }
 
     /// What is sent for a frame.
@@ -427,41 +339,49 @@ impl Scene {
             bytes.extend(number.to_be_bytes());
             bytes.resize(bytes.len() + FRAME - NUMBER, 0);
         }
-        self.log.with(|log| log.bytes += bytes.len() as u64);
+        self.log().bytes += bytes.len() as u64;
         bytes
     }
-}
 
-fn measure(log: &Log) -> Vec<Measurement> {
-    let frames: Vec<&Frame> = log.frames.iter().flatten().filter(|frame| frame.taken_ns > 0).collect();
-    let shown: Vec<u64> = frames.iter().filter_map(|frame| Some(frame.shown_ns? - frame.taken_ns)).collect();
-    let never = frames.iter().filter(|frame| frame.there_ns.is_none()).count();
-    let missing = frames.len() - shown.len();
-    vec![
-        Measurement::new(MISSING, percent(missing, frames.len())),
-        Measurement::new(LATE, percent(missing - never, frames.len())),
-        Measurement::new(NEVER, percent(never, frames.len())),
-        Measurement::new(BEHIND, shown.iter().sum::<u64>() as f64 / shown.len() as f64 / 1e6),
-        Measurement::new(BYTES, log.bytes as f64 / (frames.len() * FRAME) as f64),
-    ]
-}
-
-/// What the viewer's player counts.
-fn arrivals(p: &TcpOrUdp, log: &Log) -> Table {
-    let header = ["second", "frames sent", "shown", "too late", "never there", "median ms", "99 % ms"];
-    let mut table = Table::new("what the viewer's player counts, and how long frames were under way", &header);
-    let length_ns = (p.stream_s * 1e9) as u64 / u64::from(PERIODS);
-    for period in 0..u64::from(PERIODS) {
-        let from_ns = (BEGINS_S * 1e9) as u64 + period * length_ns;
-        let in_it = |frame: &&Frame| (from_ns..from_ns + length_ns).contains(&frame.taken_ns);
-        let frames: Vec<&Frame> = log.frames.iter().flatten().filter(in_it).collect();
-        let mut took: Vec<u64> =
-            frames.iter().filter_map(|frame| Some((frame.there_ns? - frame.taken_ns) / 1_000_000)).collect();
-        let (there, shown) = (took.len(), frames.iter().filter(|frame| frame.shown_ns.is_some()).count());
-        let counts = [from_ns as usize / 1_000_000_000, frames.len(), shown, there - shown, frames.len() - there];
-        let mut at = |share| percentile(&mut took, share).map_or("-".into(), |ms| ms.to_string());
-        let (median, high) = (at(0.5), at(0.99));
-        table.row(counts.map(|count| count.to_string()).into_iter().chain([median, high]));
+    fn measure(&self) -> Vec<Measurement> {
+        let log = self.log();
+        let frames: Vec<&Frame> = log.frames.iter().flatten().filter(|frame| frame.taken_ns > 0).collect();
+        let shown: Vec<u64> = frames.iter().filter_map(|frame| Some(frame.shown_ns? - frame.taken_ns)).collect();
+        let never = frames.iter().filter(|frame| frame.there_ns.is_none()).count();
+        let missing = frames.len() - shown.len();
+        vec![
+            Measurement::new(MISSING, percent(missing, frames.len())),
+            Measurement::new(LATE, percent(missing - never, frames.len())),
+            Measurement::new(NEVER, percent(never, frames.len())),
+            Measurement::new(BEHIND, mean(shown) / 1e6),
+            Measurement::new(BYTES, log.bytes as f64 / (frames.len() * FRAME) as f64),
+        ]
     }
-    table
+
+    /// What the viewer's player counts.
+    fn evidence(&self) -> Vec<Table> {
+        let (p, log) = (&self.p, self.log());
+        let header = ["second", "frames sent", "shown", "too late", "never there", "median ms", "99 % ms"];
+        let mut table = Table::new("what the viewer's player counts, and how long frames were under way", &header);
+        let length_ns = (p.stream_s * 1e9) as u64 / u64::from(PERIODS);
+        for period in 0..u64::from(PERIODS) {
+            let from_ns = (BEGINS_S * 1e9) as u64 + period * length_ns;
+            let in_it = |frame: &&Frame| (from_ns..from_ns + length_ns).contains(&frame.taken_ns);
+            let frames: Vec<&Frame> = log.frames.iter().flatten().filter(in_it).collect();
+            let took: Vec<u64> = frames.iter().filter_map(|frame| Some(frame.there_ns? - frame.taken_ns)).collect();
+            let (sent, there, shown) =
+                (frames.len(), took.len(), frames.iter().filter(|frame| frame.shown_ns.is_some()).count());
+            let [median, high] = [0.5, 0.99].map(|share| percentile_ms(took.clone(), share));
+            table.cells(&[
+                &(from_ns / 1_000_000_000),
+                &sent,
+                &shown,
+                &(there - shown),
+                &(sent - there),
+                &median,
+                &high,
+            ]);
+        }
+        vec![table]
+    }
 }

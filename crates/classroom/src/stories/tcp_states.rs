@@ -5,12 +5,14 @@
 //! (2^(r+1) - 1) RTO. And where nothing is sent, nothing is found out: an idle connection is told of a dead machine only if
 //! it is probed.
 
-use super::claim::{Measurement, Prediction, Tolerance};
-use super::evidence::{Table, percent};
+use super::claim::Tolerance::{Share, Within};
+use super::claim::{Measurement, Predictions};
+use super::evidence::{Table, percent, seconds};
+use super::kit;
 use super::life::{self, Leg};
-use super::model::{Arrival, Bound, Model, Observed, Setup, Variant};
+use super::model::{Arrival, Bound, Figure, Model, Observed, Setup};
 use super::tcp_log::{Logs, exchange, timeline};
-use super::world::{Notes, World, dead, drive, lasting, load_stream, named, sleep_until};
+use super::world::{dead, lasting, load_stream, named, sleep_until, within};
 use crate::tcp::record::{Entry, Event, Failure};
 use crate::tcp::{RTO, Settings, State, Stream, Tcp};
 use rand::RngExt;
@@ -66,29 +68,19 @@ const FAR: &str = "branch";
 const DARK: &str = "depot";
 const PORT: u16 = 80;
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/tcp-states.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TcpStates {
-    /// How often a SYN is sent again (r).
     syn_retries: u32,
-    /// How often anything else is sent again.
     retries: u32,
-    /// How often an idle connection is probed (K), in the variant that does.
     probe_every_s: f64,
-    /// How many probes may go unanswered (n).
     probes: u32,
-    /// The longest that a program waits for anything (T), in the variant that has a limit.
     timeout_s: f64,
-    /// How long a closed connection is remembered.
     time_wait_s: f64,
-    /// For how long a machine has no power.
     dark_s: f64,
-    /// The length of the short cut (C).
     short_cut_s: f64,
-    /// One way between any two hosts.
     latency_ms: u64,
-    /// The simulator's step.
     tick_ms: u64,
 }
 
@@ -195,6 +187,8 @@ impl TcpStates {
     }
 }
 
+type Scene = kit::Scene<TcpStates, Log>;
+
 /// What came of an episode.
 #[derive(Debug, Clone, PartialEq)]
 struct Told {
@@ -212,74 +206,35 @@ struct Log {
 }
 
 impl Model for TcpStates {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant { name: BARE, what: "programs wait for as long as their kernel does", naive: true },
-                Variant { name: PROBED, what: "the kernel probes idle connections", naive: false },
-                Variant { name: LIMITED, what: "programs wait for nothing longer than they must", naive: false },
-            ]
-        }
-    }
-
     fn bounds(&self) -> Vec<Bound> {
         let most = |retries: u32| waited_s(retries.min(20));
         vec![
-            ("syn_retries", f64::from(self.syn_retries), 1.0..=5.0),
-            ("retries", f64::from(self.retries), 2.0..=5.0),
-            ("probe_every_s", self.probe_every_s, 1.0..=20.0),
-            ("probes", f64::from(self.probes), 1.0..=9.0),
             // Longer than a connection with one lost SYN takes, and shorter than the kernel waits.
             (
                 "timeout_s",
-                self.timeout_s,
                 1.5..=most(self.syn_retries.saturating_add(1)).min(most(self.retries.saturating_add(1))) - 0.5,
             ),
-            ("time_wait_s", self.time_wait_s, 5.0..=120.0),
-            ("dark_s", self.dark_s, 1.0..=60.0),
-            ("short_cut_s", self.short_cut_s, 0.5..=most(self.retries) - 0.5),
-            // What is lost in the brief cut is not missed before that is over.
-            ("latency_ms", self.latency_ms as f64, 1.0..=100.0),
-            ("tick_ms", self.tick_ms as f64, 1.0..=self.latency_ms.min(5) as f64),
+            ("short_cut_s", 0.5..=most(self.retries) - 0.5),
+            ("tick_ms", 1.0..=self.latency_ms.min(5) as f64),
         ]
     }
 
-    fn assumptions(&self) -> Vec<String> {
+    fn figures(&self) -> Vec<Figure> {
         vec![
-            format!("a round trip of {} ms, and no loss but where a line is cut", 2 * self.latency_ms),
-            format!("the first time-out is {} s, and each next one twice as long", RTO.as_secs()),
-            format!(
-                "a SYN is sent {} times more and anything else {}; the last time-out is waited for, too",
-                self.syn_retries, self.retries
-            ),
-            format!(
-                "the branch is cut off for {BRIEF_FOR_S} s from {BRIEF_S} s on, for {} s from {CUT_S} s on, and for {} s from \
-                 {} s on; a cut loses what is sent into it, and nobody is told",
-                self.cut_for_s(),
-                self.short_cut_s,
-                self.short_s()
-            ),
-            format!(
-                "the depot has no power for {} s from {POWER_S} s on, and remembers nothing afterwards",
-                self.dark_s
-            ),
+            ("rto_s", RTO.as_secs_f64()),
+            ("brief_for_s", BRIEF_FOR_S),
+            ("brief_s", BRIEF_S),
+            ("cut_for_s", self.cut_for_s()),
+            ("cut_s", CUT_S),
+            ("short_s", self.short_s()),
+            ("power_s", POWER_S),
         ]
     }
 
-    fn modelled(&self) -> &'static [&'static str] {
-        &[
-            "how often a kernel sends again (Linux: tcp_syn_retries 6, tcp_retries2 15), its probes (tcp_keepalive_*) and the \
-             length of TIME-WAIT (TCP_TIMEWAIT_LEN, 60 s), which smoltcp does not know; its smallest time-out is 1 s (RFC \
-             6298), Linux's 0.2 s",
-            "a machine without power, as a process that dies with its connections, whose ends are told nothing",
-        ]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
+    fn claim(&self, claims: &mut Predictions) {
         let mut say = |claim, variant, value, because: &str| {
-            let tolerance = if value == (0.0, "%") { Tolerance::Within(1.0) } else { Tolerance::Share(0.05) };
-            predictions.push(Prediction::new(claim, variant, value, tolerance, because));
+            let tolerance = if value == (0.0, "%") { Within(1.0) } else { Share(0.05) };
+            claims.add(claim, variant, value, tolerance, because);
         };
         let round_trip_ms = 1000.0 * self.round_trip_s();
         for variant in [BARE, PROBED, LIMITED] {
@@ -325,7 +280,6 @@ impl Model for TcpStates {
         say(BACK, PROBED, (back_s, "s"), because);
         let cut_s = self.told_s(CUT_S, f64::INFINITY) - CUT_S;
         say(CUT, PROBED, (cut_s, "s"), because);
-        predictions
     }
 
     fn load(&self, seed: u64) -> Vec<Arrival> {
@@ -361,37 +315,25 @@ impl Model for TcpStates {
     }
 
     fn run(&self, setup: &Setup) -> Result<Observed, RunError> {
-        let log = Notes::new(Log::default());
-        let scene = Rc::new(Scene { p: self.clone(), variant: setup.variant, log: log.clone() });
-        let load: Rc<[Arrival]> = setup.load.clone().into();
-        let mut world = World::new(setup.seed, self.tick_ms, self.duration_s(), self.latency_ms).faults(&setup.faults);
-        for name in [WELL, FAR, DARK] {
-            let scene = scene.clone();
-            world = world.host(name, move |host| scene.clone().server(host));
-        }
-        let ran = world.host("client", move |host| scene.clone().client(host, load.clone())).run()?;
-        let log = log.take();
-        Ok(ran.observed(measure(&log), evidence(setup.variant, &log)))
+        Scene::deploy(self, setup, self.tick_ms, self.duration_s(), self.latency_ms)
+            .host(WELL, Scene::server)
+            .host(FAR, Scene::server)
+            .host(DARK, Scene::server)
+            .host("client", Scene::client)
+            .run(Scene::measure, Scene::evidence)
     }
-}
-
-/// What every host of the story knows.
-struct Scene {
-    p: TcpStates,
-    variant: &'static str,
-    log: Notes<Log>,
 }
 
 impl Scene {
     /// A host's stack, whose log is kept at the end.
-    fn stack(&self, host: &Host) -> Tcp {
+    fn stack(self: &Rc<Self>, host: &Host) -> Tcp {
         let tcp = Tcp::start(host, self.p.settings(self.variant)).expect("a process has its stack to itself");
-        let (own, log, kept) = (host.clone(), self.log.clone(), tcp.clone());
+        let (own, scene, kept) = (host.clone(), self.clone(), tcp.clone());
         let end_ns = ((self.p.duration_s() - 0.5) * 1e9) as u64;
         host.spawn(async move {
             sleep_until(&own, end_ns).await;
             let entries = kept.with(|stack, _| stack.log().to_vec());
-            log.with(|log| log.stacks.insert(own.name().to_string(), entries));
+            scene.log().stacks.insert(own.name().to_string(), entries);
         });
         tcp
     }
@@ -416,21 +358,16 @@ impl Scene {
         }
     }
 
-    async fn client(self: Rc<Self>, host: Host, load: Rc<[Arrival]>) {
+    async fn client(self: Rc<Self>, host: Host) {
         let tcp = self.stack(&host);
-        let own = host.clone();
-        drive(host, load, move |_, arrival| {
-            let (scene, host, tcp) = (self.clone(), own.clone(), tcp.clone());
-            async move { scene.play(&host, &tcp, EPISODES[arrival.kind as usize].0).await }
-        })
-        .await;
+        self.offer(host, async move |scene, host, number| scene.play(host, &tcp, number).await).await;
     }
 
-    async fn play(&self, host: &Host, tcp: &Tcp, episode: Episode) -> bool {
-        let (_, target, _) = EPISODES[episode as usize];
+    async fn play(&self, host: &Host, tcp: &Tcp, number: usize) -> bool {
+        let (episode, target, _) = EPISODES[self.load[number].kind as usize];
         let port = if episode == Episode::Refused { PORT + 1 } else { PORT };
         let stream = tcp.begin(named(host, target), port).expect("there are ports enough");
-        self.log.with(|log| log.ids.insert(episode, stream.id()));
+        self.log().ids.insert(episode, stream.id());
         let mut began_ns = host.now_ns();
         let handshake = Leg::begin(host, None, &format!("SYN sent: connects to {target}"), self.p.round_trip_ns());
         let mut what = self.wait(stream.opened()).await.map_or_else(|told| told, |()| "connected".to_string());
@@ -459,17 +396,14 @@ impl Scene {
         life::note(host, Part::Processing, &format!("the program is told: {what}"));
         let served = what == "connected" || what == "answer";
         let told = Told { began_ns, ended_ns: host.now_ns(), what };
-        self.log.with(|log| log.told.insert(episode, told));
+        self.log().told.insert(episode, told);
         served
     }
 
     /// Waits for something, for as long as the variant lets a program wait; otherwise what the program is told.
     async fn wait<T, E: std::fmt::Display>(&self, what: impl Future<Output = Result<T, E>>) -> Result<T, String> {
         let limit = if self.variant == LIMITED { self.p.timeout_s } else { f64::from(u32::MAX) };
-        match tokio::time::timeout(Duration::from_secs_f64(limit), what).await {
-            Ok(result) => result.map_err(|failure| failure.to_string()),
-            Err(_) => Err(GAVE_UP.into()),
-        }
+        within(limit, what).await.ok_or(GAVE_UP)?.map_err(|failure| failure.to_string())
     }
 
     async fn read(&self, stream: &Stream) -> String {
@@ -492,65 +426,68 @@ impl Scene {
         }
         told
     }
-}
 
-fn measure(log: &Log) -> Vec<Measurement> {
-    // NaN if the program was told something else, or nothing.
-    let after_s = |episode, words: &[&str]| {
-        let told = log.told.get(&episode).filter(|told| words.contains(&told.what.as_str()));
-        told.map_or(f64::NAN, |told| (told.ended_ns - told.began_ns) as f64 / 1e9)
-    };
-    let at_s = |episode| log.told.get(&episode).map_or(f64::NAN, |told| told.ended_ns as f64 / 1e9);
-    let held = |episode| percent(usize::from(!log.told.contains_key(&episode)), 1);
-    let given_up: &[&str] = &["connection timed out", GAVE_UP];
-    let own = log.stacks.get("client").into_iter().flatten();
-    let of = |episode| {
-        let id = log.ids.get(&episode).copied();
-        own.clone().filter(move |entry| Some(entry.id) == id)
-    };
-    let syns = of(Episode::NoAnswer).filter(|entry| matches!(entry.event, Event::Sent(segment) if segment.syn)).count();
-    let passed = |entry: &&Entry| matches!(entry.event, Event::Sent(_) | Event::Received(_));
-    let became = |state| of(Episode::Exchange).find(|entry| entry.event == Event::Became(state));
-    let remembered_ns = became(State::TimeWait).zip(became(State::Closed)).map(|(from, to)| to.at_ns - from.at_ns);
-    vec![
-        Measurement::new(REFUSED, 1000.0 * after_s(Episode::Refused, &["connection refused"])),
-        Measurement::new(RESET, 1000.0 * after_s(Episode::Reset, &["connection reset by peer"])),
-        Measurement::new(LOST, 1000.0 * after_s(Episode::LostSyn, &["connected"])),
-        Measurement::new(SYN, after_s(Episode::NoAnswer, given_up)),
-        Measurement::new(SYNS, syns as f64),
-        Measurement::new(REQUEST, after_s(Episode::Request, given_up)),
-        Measurement::new(SHORT, after_s(Episode::Short, &["answer", GAVE_UP])),
-        Measurement::new(BACK, at_s(Episode::IdleDark) - POWER_S),
-        Measurement::new(CUT, at_s(Episode::IdleFar) - CUT_S),
-        Measurement::new(HELD, held(Episode::IdleDark)),
-        Measurement::new(THROUGH, held(Episode::IdleFar)),
-        Measurement::new(KEPT, held(Episode::IdleWell)),
-        Measurement::new(SEGMENTS, of(Episode::Exchange).filter(passed).count() as f64),
-        Measurement::new(REMEMBERED, remembered_ns.map_or(f64::NAN, |ns| ns as f64 / 1e9)),
-    ]
-}
-
-/// What the programs are told, and what passed on the wire meanwhile. What a lesson asks for is not in what it shows.
-fn evidence(variant: &str, log: &Log) -> Vec<Table> {
-    let mut told = Table::new("what the client's programs are told", &["a program", "is told", "after s"]);
-    for (episode, _, does) in EPISODES {
-        let (what, after) = match log.told.get(&episode) {
-            Some(told) => (told.what.clone(), format!("{:.2}", (told.ended_ns - told.began_ns) as f64 / 1e9)),
-            None => ("nothing".into(), "-".into()),
+    fn measure(&self) -> Vec<Measurement> {
+        let log = self.log();
+        // NaN if the program was told something else, or nothing.
+        let after_s = |episode, words: &[&str]| {
+            let told = log.told.get(&episode).filter(|told| words.contains(&told.what.as_str()));
+            told.map_or(f64::NAN, |told| (told.ended_ns - told.began_ns) as f64 / 1e9)
         };
-        told.row([does.to_string(), what, after]);
+        let at_s = |episode| log.told.get(&episode).map_or(f64::NAN, |told| told.ended_ns as f64 / 1e9);
+        let held = |episode| percent(usize::from(!log.told.contains_key(&episode)), 1);
+        let given_up: &[&str] = &["connection timed out", GAVE_UP];
+        let own = log.stacks.get("client").into_iter().flatten();
+        let of = |episode| {
+            let id = log.ids.get(&episode).copied();
+            own.clone().filter(move |entry| Some(entry.id) == id)
+        };
+        let syns =
+            of(Episode::NoAnswer).filter(|entry| matches!(entry.event, Event::Sent(segment) if segment.syn)).count();
+        let passed = |entry: &&Entry| matches!(entry.event, Event::Sent(_) | Event::Received(_));
+        let became = |state| of(Episode::Exchange).find(|entry| entry.event == Event::Became(state));
+        let remembered_ns = became(State::TimeWait).zip(became(State::Closed)).map(|(from, to)| to.at_ns - from.at_ns);
+        vec![
+            Measurement::new(REFUSED, 1000.0 * after_s(Episode::Refused, &["connection refused"])),
+            Measurement::new(RESET, 1000.0 * after_s(Episode::Reset, &["connection reset by peer"])),
+            Measurement::new(LOST, 1000.0 * after_s(Episode::LostSyn, &["connected"])),
+            Measurement::new(SYN, after_s(Episode::NoAnswer, given_up)),
+            Measurement::new(SYNS, syns as f64),
+            Measurement::new(REQUEST, after_s(Episode::Request, given_up)),
+            Measurement::new(SHORT, after_s(Episode::Short, &["answer", GAVE_UP])),
+            Measurement::new(BACK, at_s(Episode::IdleDark) - POWER_S),
+            Measurement::new(CUT, at_s(Episode::IdleFar) - CUT_S),
+            Measurement::new(HELD, held(Episode::IdleDark)),
+            Measurement::new(THROUGH, held(Episode::IdleFar)),
+            Measurement::new(KEPT, held(Episode::IdleWell)),
+            Measurement::new(SEGMENTS, of(Episode::Exchange).filter(passed).count() as f64),
+            Measurement::new(REMEMBERED, seconds(remembered_ns)),
+        ]
     }
-    let of = |episode, title: &str| {
-        log.ids.get(&episode).map(|id| timeline(title, &log.stacks, &exchange(&log.stacks, "client", *id)))
-    };
-    let mut tables = vec![told];
-    tables.extend(of(Episode::Exchange, "a connection in order, seen at both ends"));
-    tables.extend(of(Episode::Reset, "a connection that is thrown away"));
-    tables.extend(of(Episode::LostSyn, "a SYN that is lost"));
-    if variant != LIMITED {
-        tables.extend(of(Episode::NoAnswer, "SYNs into a cut"));
-        tables.extend(of(Episode::Request, "a request into a cut"));
-        tables.extend(of(Episode::IdleDark, "an idle connection whose other end loses its power"));
+
+    /// What the programs are told, and what passed on the wire meanwhile. What a lesson asks for is not in what it shows.
+    fn evidence(&self) -> Vec<Table> {
+        let log = self.log();
+        let mut told = Table::new("what the client's programs are told", &["a program", "is told", "after s"]);
+        for (episode, _, does) in EPISODES {
+            let (what, after) = match log.told.get(&episode) {
+                Some(told) => (told.what.clone(), format!("{:.2}", (told.ended_ns - told.began_ns) as f64 / 1e9)),
+                None => ("nothing".into(), "-".into()),
+            };
+            told.row([does.to_string(), what, after]);
+        }
+        let of = |episode, title: &str| {
+            log.ids.get(&episode).map(|id| timeline(title, &log.stacks, &exchange(&log.stacks, "client", *id)))
+        };
+        let mut tables = vec![told];
+        tables.extend(of(Episode::Exchange, "a connection in order, seen at both ends"));
+        tables.extend(of(Episode::Reset, "a connection that is thrown away"));
+        tables.extend(of(Episode::LostSyn, "a SYN that is lost"));
+        if self.variant != LIMITED {
+            tables.extend(of(Episode::NoAnswer, "SYNs into a cut"));
+            tables.extend(of(Episode::Request, "a request into a cut"));
+            tables.extend(of(Episode::IdleDark, "an idle connection whose other end loses its power"));
+        }
+        tables
     }
-    tables
 }

@@ -6,13 +6,15 @@
 //! spares the signature. A ticket is worth something only where its key is known: with a key for each of m machines,
 //! 1 / m of them are.
 
-use super::claim::{Measurement, Prediction, Tolerance};
+use super::claim::Tolerance::{Share, Within};
+use super::claim::{Measurement, Predictions};
+use super::description::Variant;
 use super::evidence::{Table, percent};
+use super::kit::{self, Picker, Policy, Queue};
 use super::life::{self, Leg};
-use super::model::{Arrival, Bound, Model, Observed, Setup, Variant};
-use super::queue::Queue;
+use super::model::{Arrival, Bound, Described, Figure, Model, Observed, Setup};
 use super::tls::{self, Seen, Tickets, Watched};
-use super::world::{Notes, World, drive_unfollowed, load_stream, ns, paced, sleep_until};
+use super::world::{load_stream, ns, paced, sleep_until, within};
 use rand::seq::SliceRandom;
 use rustls::{ClientConfig, ServerConfig};
 use schism::host::Host;
@@ -21,7 +23,6 @@ use schism::rng;
 use schism::run::RunError;
 use schism::run::life::Part;
 use serde::{Deserialize, Serialize};
-use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,33 +52,21 @@ const NOTICES_S: f64 = 0.1;
 /// What a server says first; a ticket comes with it.
 const WELCOME: &[u8] = b"welcome";
 
-/// The story: what may be changed about it.
+/// The parameters, which are documented with their symbols in `stories/tls-handshake-storm.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TlsHandshakeStorm {
-    /// Clients (N).
     clients: u32,
-    /// Machines of the balancer, where TLS ends (m).
     balancers: u32,
-    /// Servers, where it ends in one variant.
     servers: u32,
-    /// How much of a core each of them has for handshakes.
     cores: f64,
-    /// Processor time of the signature of a full handshake.
     signature_s: f64,
-    /// Processor time of the rest, which a resumed one needs as well.
     rest_s: f64,
-    /// How long a client waits for a connection with its handshake (T).
     timeout_s: f64,
-    /// Over how long the clients of one variant spread their first tries (J).
     spread_s: f64,
-    /// How long it takes all clients to connect at first.
     connect_s: f64,
-    /// How long after the loss the run ends.
     watched_s: f64,
-    /// One way between any two hosts.
     latency_ms: u64,
-    /// The simulator's step.
     tick_ms: u64,
 }
 
@@ -122,6 +111,8 @@ impl TlsHandshakeStorm {
     }
 }
 
+type Scene = kit::Scene<TlsHandshakeStorm, Log>;
+
 /// A client's try to connect.
 #[derive(Debug, Clone)]
 struct Try {
@@ -143,81 +134,25 @@ struct Log {
 }
 
 impl Model for TlsHandshakeStorm {
-    fn variants(&self) -> &'static [Variant] {
-        const {
-            &[
-                Variant { name: FULL, what: "no tickets: every handshake is a full one", naive: true },
-                Variant { name: OWN_KEYS, what: "tickets, each balancer with a key of its own", naive: true },
-                Variant { name: SHARED_KEY, what: "tickets, one key for all balancers", naive: false },
-                Variant { name: AT_SERVERS, what: "full handshakes, which end at the servers", naive: false },
-                Variant { name: SPREAD, what: "full handshakes, and clients wait a random time first", naive: false },
-            ]
-        }
-    }
-
     fn bounds(&self) -> Vec<Bound> {
         let clients = f64::from(self.clients);
         vec![
-            ("clients", clients, 100.0..=5000.0),
-            ("balancers", f64::from(self.balancers), 2.0..=16.0),
-            ("servers", f64::from(self.servers), f64::from(self.balancers)..=32.0),
-            ("cores", self.cores, 0.01..=1.0),
-            ("signature_s", self.signature_s, 0.0..=0.01),
-            ("rest_s", self.rest_s, 1e-5..=0.01),
-            ("latency_ms", self.latency_ms as f64, 1.0..=50.0),
-            ("tick_ms", self.tick_ms as f64, 1.0..=self.latency_ms as f64),
-            ("timeout_s", self.timeout_s, 0.1 + 2.0 * self.way_s()..=10.0),
+            ("servers", f64::from(self.balancers)..=32.0),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+            ("timeout_s", 0.1 + 2.0 * self.way_s()..=10.0),
             // At first all get a full handshake, and none waits.
-            ("connect_s", self.connect_s, 1.25 * clients / self.per_s(FULL)..=60.0),
-            ("spread_s", self.spread_s, 1.0..=60.0),
-            ("watched_s", self.watched_s, self.spread_s + self.timeout_s..=60.0),
+            ("connect_s", 1.25 * clients / self.per_s(FULL)..=60.0),
+            ("watched_s", self.spread_s + self.timeout_s..=60.0),
         ]
     }
 
-    fn assumptions(&self) -> Vec<String> {
-        vec![
-            format!(
-                "{} clients connect within {} s, and keep their connection; at {} s all connections are closed, and each client \
-                 notices within {NOTICES_S} s",
-                self.clients,
-                self.connect_s,
-                self.lost_at_s()
-            ),
-            format!(
-                "a client gives up after {} s without a handshake, and tries again at once; machines in turn",
-                self.timeout_s
-            ),
-            format!(
-                "{} balancers, or {} servers, with {} of a core each; handshakes in one queue (FIFO), in which those stay that were \
-                 given up",
-                self.balancers, self.servers, self.cores
-            ),
-            format!(
-                "a full handshake costs {:.2} ms of a core, a resumed one {:.2} ms",
-                1000.0 * self.cost_s(false),
-                1000.0 * self.cost_s(true)
-            ),
-            format!("at the end: {} s after the loss", self.watched_s),
-        ]
+    fn figures(&self) -> Vec<Figure> {
+        vec![("lost_at_s", self.lost_at_s()), ("notices_s", NOTICES_S), ("full_s", self.cost_s(false))]
     }
 
-    fn modelled(&self) -> &'static [&'static str] {
-        &[
-            "the processor time of a handshake. Its signature is RSA-2048's, 0.53 ms: `openssl speed rsa2048` (OpenSSL 3.0.19, one \
-             core of an AMD EPYC) makes 1879 a second. What else there is to a handshake is what a resumed one of TLS 1.3 takes, \
-             0.12 ms: 8211 a second (J. Birr-Pixton, rustls versus OpenSSL: resumption performance, 2019)",
-            "that a balancer which does not end TLS passes on bytes: its clients reach the servers as if it were not there",
-            "the certificate, one short one with Ed25519, in place of a chain with RSA: fewer bytes, the same messages",
-        ]
-    }
-
-    fn predict(&self) -> Vec<Prediction> {
-        let mut predictions = Vec::new();
+    fn claim(&self, claims: &mut Predictions) {
         let clients = f64::from(self.clients);
         for Variant { name, .. } in self.variants() {
-            let mut say = |claim, value, tolerance, because: &str| {
-                predictions.push(Prediction::new(claim, name, value, tolerance, because));
-            };
             let resumed = self.resumed(name);
             let because = match *name {
                 OWN_KEYS => "1 / m: the next machine is seldom the one with the ticket's key",
@@ -227,13 +162,13 @@ impl Model for TlsHandshakeStorm {
             // Of those that are answered: 3.3 standard errors, where chance has a part.
             let answered = (self.per_s(name) * self.timeout_s).min(clients);
             let within = (100.0 * 3.3 * (resumed * (1.0 - resumed) / answered).sqrt()).max(15.0 * resumed).max(1.0);
-            say(RESUMED, (100.0 * resumed, "%"), Tolerance::Within(within), because);
+            claims.add(RESUMED, name, (100.0 * resumed, "%"), Within(within), because);
             if *name == SPREAD {
                 if clients / self.spread_s < 0.9 * self.per_s(name) {
                     let because = "N / J < C: nobody waits for long";
-                    say(IN_TIME, (100.0, "%"), Tolerance::Within(2.0), because);
-                    say(BACK, (100.0, "%"), Tolerance::Within(1.0), because);
-                    say(ALL, (self.spread_s, "s"), Tolerance::Share(0.15), "J");
+                    claims.add(IN_TIME, name, (100.0, "%"), Within(2.0), because);
+                    claims.add(BACK, name, (100.0, "%"), Within(1.0), because);
+                    claims.add(ALL, name, (self.spread_s, "s"), Share(0.15), "J");
                 }
                 continue;
             }
@@ -241,19 +176,18 @@ impl Model for TlsHandshakeStorm {
             let patience_s = self.timeout_s - self.way_s();
             let all_s = clients / per_s;
             if all_s < 0.9 * patience_s {
-                say(IN_TIME, (100.0, "%"), Tolerance::Within(2.0), "N / C < T");
-                say(BACK, (100.0, "%"), Tolerance::Within(1.0), "N / C < T");
-                say(ALL, (all_s + self.way_s(), "s"), Tolerance::Share(0.15), "N / C, and the way");
+                claims.add(IN_TIME, name, (100.0, "%"), Within(2.0), "N / C < T");
+                claims.add(BACK, name, (100.0, "%"), Within(1.0), "N / C < T");
+                claims.add(ALL, name, (all_s + self.way_s(), "s"), Share(0.15), "N / C, and the way");
             } else if all_s > 1.1 * self.timeout_s {
                 let served = (100.0 * per_s * patience_s / clients, "%");
-                say(IN_TIME, served, Tolerance::Share(0.15), "C T / N: the others have given up before their turn");
+                claims.add(IN_TIME, name, served, Share(0.15), "C T / N: the others have given up before their turn");
                 if all_s > 2.2 * self.timeout_s {
                     let because = "N > 2 C T: what was given up keeps the queues longer than T, for ever";
-                    say(BACK, served, Tolerance::Share(0.15), because);
+                    claims.add(BACK, name, served, Share(0.15), because);
                 }
             }
         }
-        predictions
     }
 
     fn load(&self, seed: u64) -> Vec<Arrival> {
@@ -269,56 +203,29 @@ impl Model for TlsHandshakeStorm {
     }
 
     fn run(&self, setup: &Setup) -> Result<Observed, RunError> {
-        let log = Notes::new(Log::default());
-        let scene = Rc::new(Scene { p: self.clone(), variant: setup.variant, seed: setup.seed, log: log.clone() });
-        let load: Rc<[Arrival]> = setup.load.clone().into();
         let shared = Tickets::new(0);
-        let mut world = World::new(setup.seed, self.tick_ms, self.ends_at_s(), self.latency_ms).faults(&setup.faults);
-        for number in 0..self.ends(setup.variant) {
-            let tickets = match setup.variant {
-                OWN_KEYS => Some(Tickets::new(1 + u128::from(number))),
-                SHARED_KEY => Some(shared.clone()),
-                _ => None,
-            };
-            let scene = scene.clone();
-            world = world.host(&end(number), move |host| scene.clone().end(host, tickets.clone()));
-        }
-        let ran = world.host("clients", move |host| scene.clone().clients(host, load.clone())).run()?;
-        let log = log.take();
-        Ok(ran.observed(measure(self, setup.variant, &log), on_call(self, setup.variant, &log)))
+        Scene::deploy(self, setup, self.tick_ms, self.ends_at_s(), self.latency_ms)
+            .hosts(self.ends(setup.variant) as usize, end, move |scene, host, index| {
+                scene.end(host, index, shared.clone())
+            })
+            .host("clients", Scene::clients)
+            .run(Scene::measure, Scene::evidence)
     }
 }
 
 /// Where TLS ends: a balancer or a server.
-fn end(number: u32) -> String {
+fn end(number: usize) -> String {
     format!("end-{}", number + 1)
-}
-
-/// What every host of the story knows.
-struct Scene {
-    p: TlsHandshakeStorm,
-    variant: &'static str,
-    seed: u64,
-    log: Notes<Log>,
-}
-
-/// What all clients share: whose turn it is.
-struct Turns {
-    next: Cell<u32>,
-    among: u32,
-}
-
-impl Turns {
-    fn next(&self) -> String {
-        let number = self.next.get();
-        self.next.set((number + 1) % self.among);
-        end(number)
-    }
 }
 
 impl Scene {
     /// A machine where TLS ends.
-    async fn end(self: Rc<Self>, host: Host, tickets: Option<Arc<Tickets>>) {
+    async fn end(self: Rc<Self>, host: Host, index: usize, shared: Arc<Tickets>) {
+        let tickets = match self.variant {
+            OWN_KEYS => Some(Tickets::new(1 + index as u128)),
+            SHARED_KEY => Some(shared),
+            _ => None,
+        };
         let config = Arc::new(tls::server(tickets));
         let queue = Rc::new(Queue::default());
         let listener = host.listen(PORT).expect("a process has its port to itself");
@@ -332,7 +239,7 @@ impl Scene {
     async fn hold(self: Rc<Self>, host: Host, mut stream: Stream, config: Arc<ServerConfig>, queue: Rc<Queue>) {
         let work = async |resumed| {
             queue.work(&host, ns(self.p.cost_s(resumed) / self.p.cores)).await;
-            self.log.with(|log| log.paid.push((host.now_ns(), resumed)));
+            self.log().paid.push((host.now_ns(), resumed));
         };
         // A client that went away is no error of the machine.
         let Ok(mut connection) = tls::accept(&mut stream, config, work).await else { return };
@@ -347,15 +254,13 @@ impl Scene {
         }
     }
 
-    async fn clients(self: Rc<Self>, host: Host, load: Rc<[Arrival]>) {
-        let turns = Rc::new(Turns { next: Cell::new(0), among: self.p.ends(self.variant) });
-        let own = host.clone();
-        drive_unfollowed(host, load, move |_, arrival| self.clone().client(own.clone(), turns.clone(), arrival.kind))
-            .await;
+    async fn clients(self: Rc<Self>, host: Host) {
+        let turns = Rc::new(Picker::new(Policy::RoundRobin, self.p.ends(self.variant) as usize, 0));
+        self.spawn_each(&host, |arrival| self.clone().client(host.clone(), turns.clone(), arrival.kind)).await;
     }
 
     /// A client: connected, then cut off, then connected again, which is what is followed.
-    async fn client(self: Rc<Self>, host: Host, turns: Rc<Turns>, client: u32) {
+    async fn client(self: Rc<Self>, host: Host, turns: Rc<Picker>, client: u32) {
         let resumes = [OWN_KEYS, SHARED_KEY].contains(&self.variant);
         let config = Arc::new(tls::client(resumes));
         let mut stream = self.connect(&host, &config, &turns, client, false).await;
@@ -379,94 +284,88 @@ impl Scene {
         &self,
         host: &Host,
         config: &Arc<ClientConfig>,
-        turns: &Turns,
+        turns: &Picker,
         client: u32,
         again: bool,
     ) -> TlsStream<Watched<Stream>> {
-        let limit = Duration::from_secs_f64(self.p.timeout_s);
         for number in 0.. {
             let began_ns = host.now_ns();
-            let (target, config) = (turns.next(), config.clone());
+            let (target, config) = (end(turns.next()), config.clone());
             let shake = async move {
                 let ways_ns = 2 * self.p.latency_ms * 1_000_000;
                 let handshake = Leg::begin(host, None, &format!("the TCP handshake with {target}"), ways_ns);
                 let stream = Watched::new(host.connect(&target, PORT).await?);
                 handshake.answered();
                 // Its round trip is the smaller part of it where many wait.
-                life::begin(
-                    host,
-                    Part::Queueing,
-                    &format!("the TLS handshake with {target}, in line for its processor"),
-                );
+                let what = format!("the TLS handshake with {target}, in line for its processor");
+                life::begin(host, Part::Queueing, &what);
                 TlsConnector::from(config).connect(tls::name(), stream).await
             };
-            let shaken = tokio::time::timeout(limit, shake).await.ok().and_then(Result::ok);
+            let shaken = within(self.p.timeout_s, shake).await.and_then(Result::ok);
             let state = if shaken.is_some() { "connected" } else { "gave up, and tries again" };
             life::begin(host, Part::Idle, state);
             let done_ns = shaken.as_ref().map(|_| host.now_ns());
             let seen = shaken.as_ref().map_or_else(Seen::default, |stream| stream.get_ref().0.seen.clone());
             let number = again.then_some(number);
-            self.log.with(|log| log.tries.push(Try { client, number, began_ns, done_ns, seen }));
+            self.log().tries.push(Try { client, number, began_ns, done_ns, seen });
             if let Some(stream) = shaken {
                 return stream;
             }
         }
         unreachable!("a client tries for ever")
     }
-}
 
-fn measure(p: &TlsHandshakeStorm, variant: &str, log: &Log) -> Vec<Measurement> {
-    let first: Vec<&Try> = log.tries.iter().filter(|tried| tried.number == Some(0)).collect();
-    let in_time = first.iter().filter(|tried| tried.done_ns.is_some()).count();
-    let resumed = first.iter().filter(|tried| tried.seen.is_resumed() == Some(true)).count();
-    let done: Vec<u64> =
-        log.tries.iter().filter(|tried| tried.number.is_some()).filter_map(|tried| tried.done_ns).collect();
-    let all = done.len() == p.clients as usize;
-    let last_ns = done.iter().max().copied().filter(|_| all);
-    let after_s = last_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - p.lost_at_s());
-    // A first try that goes on at the end is none yet.
-    let asked = if variant == SPREAD { first.len() } else { p.clients as usize };
-    vec![
-        Measurement::new(RESUMED, percent(resumed, in_time)),
-        Measurement::new(IN_TIME, percent(in_time, asked)),
-        Measurement::new(BACK, percent(done.len(), p.clients as usize)),
-        Measurement::new(ALL, after_s),
-    ]
-}
-
-/// What the machines' metrics show around the loss, and a client's connections on the wire.
-fn on_call(p: &TlsHandshakeStorm, variant: &str, log: &Log) -> Vec<Table> {
-    let header = ["second", "tries", "paid for", "resumed", "in time", "processor"];
-    let mut table = Table::new("where TLS ends, all machines together; at second 0 all connections are lost", &header);
-    let whole = f64::from(p.ends(variant)) * p.cores;
-    for second in -1_i32..1 {
-        let from_s = p.lost_at_s() + f64::from(second);
-        let period = ns(from_s)..ns(from_s + 1.0);
-        let tries = log.tries.iter().filter(|tried| period.contains(&tried.began_ns)).count();
-        let done = log.tries.iter().filter(|tried| tried.done_ns.is_some_and(|at_ns| period.contains(&at_ns))).count();
-        let paid: Vec<bool> =
-            log.paid.iter().filter(|(at_ns, _)| period.contains(at_ns)).map(|(_, resumed)| *resumed).collect();
-        let spent_s = paid.iter().map(|resumed| p.cost_s(*resumed)).fold(0.0, |sum, cost_s| sum + cost_s);
-        table.row([
-            second.to_string(),
-            tries.to_string(),
-            paid.len().to_string(),
-            paid.iter().filter(|resumed| **resumed).count().to_string(),
-            done.to_string(),
-            format!("{:.0} %", 100.0 * spent_s / whole),
-        ]);
+    fn measure(&self) -> Vec<Measurement> {
+        let (p, variant, log) = (&self.p, self.variant, self.log());
+        let first: Vec<&Try> = log.tries.iter().filter(|tried| tried.number == Some(0)).collect();
+        let in_time = first.iter().filter(|tried| tried.done_ns.is_some()).count();
+        let resumed = first.iter().filter(|tried| tried.seen.is_resumed() == Some(true)).count();
+        let done: Vec<u64> =
+            log.tries.iter().filter(|tried| tried.number.is_some()).filter_map(|tried| tried.done_ns).collect();
+        let all = done.len() == p.clients as usize;
+        let last_ns = done.iter().max().copied().filter(|_| all);
+        let after_s = last_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - p.lost_at_s());
+        // A first try that goes on at the end is none yet.
+        let asked = if variant == SPREAD { first.len() } else { p.clients as usize };
+        vec![
+            Measurement::new(RESUMED, percent(resumed, in_time)),
+            Measurement::new(IN_TIME, percent(in_time, asked)),
+            Measurement::new(BACK, percent(done.len(), p.clients as usize)),
+            Measurement::new(ALL, after_s),
+        ]
     }
-    let mut wire = Table::new(
-        "three clients' handshakes, in bytes on the wire; the test certificate is short, one with RSA-2048 has about 1000 more",
-        &["client", "when", "sent", "received", "kind"],
-    );
-    for client in 0..3 {
-        for tried in log.tries.iter().filter(|tried| tried.client == client && tried.done_ns.is_some()) {
-            let kind = if tried.seen.is_resumed() == Some(true) { "resumed" } else { "full" };
-            let when = if tried.number.is_some() { "again" } else { "at first" };
-            let Seen { out, inn, .. } = &tried.seen;
-            wire.row([client.to_string(), when.into(), out.to_string(), inn.to_string(), kind.into()]);
+
+    /// What the machines' metrics show around the loss, and a client's connections on the wire.
+    fn evidence(&self) -> Vec<Table> {
+        let (p, variant, log) = (&self.p, self.variant, self.log());
+        let header = ["second", "tries", "paid for", "resumed", "in time", "processor"];
+        let mut table =
+            Table::new("where TLS ends, all machines together; at second 0 all connections are lost", &header);
+        let whole = f64::from(p.ends(variant)) * p.cores;
+        for second in -1_i32..1 {
+            let from_s = p.lost_at_s() + f64::from(second);
+            let period = ns(from_s)..ns(from_s + 1.0);
+            let tries = log.tries.iter().filter(|tried| period.contains(&tried.began_ns)).count();
+            let done =
+                log.tries.iter().filter(|tried| tried.done_ns.is_some_and(|at_ns| period.contains(&at_ns))).count();
+            let paid: Vec<bool> =
+                log.paid.iter().filter(|(at_ns, _)| period.contains(at_ns)).map(|(_, resumed)| *resumed).collect();
+            let spent_s = paid.iter().map(|resumed| p.cost_s(*resumed)).fold(0.0, |sum, cost_s| sum + cost_s);
+            let resumed = paid.iter().filter(|resumed| **resumed).count();
+            table.cells(&[&second, &tries, &paid.len(), &resumed, &done, &format!("{:.0} %", 100.0 * spent_s / whole)]);
         }
+        let mut wire = Table::new(
+            "three clients' handshakes, in bytes on the wire; the test certificate is short, one with RSA-2048 has about 1000 more",
+            &["client", "when", "sent", "received", "kind"],
+        );
+        for client in 0..3 {
+            for tried in log.tries.iter().filter(|tried| tried.client == client && tried.done_ns.is_some()) {
+                let kind = if tried.seen.is_resumed() == Some(true) { "resumed" } else { "full" };
+                let when = if tried.number.is_some() { "again" } else { "at first" };
+                let Seen { out, inn, .. } = &tried.seen;
+                wire.cells(&[&client, &when, out, inn, &kind]);
+            }
+        }
+        vec![table, wire]
     }
-    vec![table, wire]
 }

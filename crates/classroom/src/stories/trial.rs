@@ -47,7 +47,7 @@ impl Tried {
 pub fn check(model: &dyn Model, question: &Question) -> Result<(), Complaint> {
     if question.trials.is_empty() {
         return match question.choices.iter().any(|choice| choice.plays.is_some()) {
-            true => Err(("a choice `plays`, and nothing is asked of its run".into(), "give `trials`".into())),
+            true => Err(Complaint::new("a choice `plays`, and nothing is asked of its run", "give `trials`")),
             false => Ok(()),
         };
     }
@@ -55,12 +55,12 @@ pub fn check(model: &dyn Model, question: &Question) -> Result<(), Complaint> {
     for trial in &question.trials {
         if !is_claimed(&predictions, &trial.claim) {
             let help = allowed(&trial.claim, claims(&predictions));
-            return Err((format!("nothing measures `{}`", trial.claim), help));
+            return Err(Complaint::new(format!("nothing measures `{}`", trial.claim), help));
         }
         if trial.at_least.is_none() && trial.at_most.is_none() {
-            return Err((
+            return Err(Complaint::new(
                 format!("anything meets the trial of `{}`", trial.claim),
-                "give `at_least`, `at_most`".into(),
+                "give `at_least`, `at_most`",
             ));
         }
     }
@@ -69,14 +69,14 @@ pub fn check(model: &dyn Model, question: &Question) -> Result<(), Complaint> {
             (Some(play), None) => {
                 if model.variant(&play.variant).is_none() {
                     let help = allowed(&play.variant, model.variant_names());
-                    return Err((format!("there is no variant `{}`", play.variant), help));
+                    return Err(Complaint::new(format!("there is no variant `{}`", play.variant), help));
                 }
                 question.trials.iter().try_for_each(|trial| played(model, play, trial).map(drop))?;
             }
             (None, Some(_)) if !choice.right => {}
             _ => {
                 let help = "give `plays`, or, if it is wrong and cannot be run, `unplayed` with the reason";
-                return Err((format!("`{}` is not run", choice.text), help.into()));
+                return Err(Complaint::new(format!("`{}` is not run", choice.text), help));
             }
         }
     }

@@ -1,24 +1,20 @@
 //! Servers and clients inside the simulator: hosts by name, each with a process, and what they recorded.
 
-use super::claim::Measurement;
-use super::evidence::Table;
 use super::life;
-use super::{Arrival, Observed};
+use super::model::{Arrival, Observed};
 use rand::RngExt;
 use schism::fault::fold::{SiteHosts, Topology};
-use schism::fault::kinds::Isolate;
+use schism::fault::kinds::{Isolate, Messages};
 use schism::fault::model::{Chaos, Fault, FaultKind, Schedule, Target};
+use schism::host::Host;
 use schism::host::task::Process;
-use schism::host::{Host, lock};
 use schism::rng::{self, Stream};
 use schism::run::RunError;
-use schism::run::life::Life;
 use schism::sim::{self, simulate};
 use schism::trace::HostId;
-use schism::trace::digest::{self, Digest};
-use std::future::Future;
+use schism::trace::digest;
+use std::ops::Range;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Makes the process of a host; called again when it starts anew.
@@ -32,28 +28,6 @@ pub struct World {
     latency_ms: u64,
     faults: Vec<Fault>,
     hosts: Vec<(String, Start)>,
-}
-
-/// The results of a world.
-pub struct Ran {
-    /// Of every event.
-    pub digest: Digest,
-    /// How long it lasted, in simulated seconds.
-    pub simulated_s: f64,
-    /// The simulator's step, in milliseconds.
-    pub tick_ms: u64,
-    /// How many hosts there were.
-    pub hosts: usize,
-    /// The requests that were followed.
-    pub lives: Vec<Life>,
-}
-
-impl Ran {
-    /// The results together with the story's measurements and tables.
-    pub fn observed(self, measured: Vec<Measurement>, evidence: Vec<Table>) -> Observed {
-        let Ran { digest: trace, simulated_s, tick_ms, hosts, lives } = self;
-        Observed { measured, evidence, trace, simulated_s, tick_ms, hosts, lives }
-    }
 }
 
 /// The host of this name.
@@ -83,11 +57,11 @@ impl World {
         self
     }
 
-    /// Runs it.
+    /// Runs the simulation. The result has no measurements or evidence yet.
     ///
     /// # Errors
     /// As [`simulate`].
-    pub fn run(self) -> Result<Ran, RunError> {
+    pub fn run(self) -> Result<Observed, RunError> {
         let site = |(index, (name, _)): (usize, &(String, Start))| SiteHosts {
             name: name.clone(),
             nodes: vec![HostId(index as u16 + 1)],
@@ -111,48 +85,41 @@ impl World {
         };
         life::open_book();
         let (evidence, ()) = simulate(&world, &Rc::new(move |host: Host| (self.hosts[host.id().index() - 1].1)(host)))?;
-        Ok(Ran {
-            digest: digest::of(&evidence.trace.events),
+        Ok(Observed {
+            measured: Vec::new(),
+            evidence: Vec::new(),
+            trace: digest::of(&evidence.trace.events),
             simulated_s: evidence.ended_ns as f64 / 1e9,
-            tick_ms,
-            hosts,
             // Each end rounds to its own step.
             lives: life::close_book(2 * tick_ms * 1_000_000),
         })
     }
 }
 
-/// What the hosts of a world record for the measurements: not part of the world.
-pub struct Notes<T>(Arc<Mutex<T>>);
-
-impl<T> Clone for Notes<T> {
-    fn clone(&self) -> Notes<T> {
-        Notes(self.0.clone())
-    }
-}
-
-impl<T> Notes<T> {
-    /// Notes with this initial content.
-    pub fn new(notes: T) -> Notes<T> {
-        Notes(Arc::new(Mutex::new(notes)))
-    }
-
-    /// Looks at or adds to the notes.
-    pub fn with<R>(&self, f: impl FnOnce(&mut T) -> R) -> R {
-        f(&mut lock(&self.0))
-    }
-}
-
-impl<T: Default> Notes<T> {
-    /// Takes the notes out.
-    pub fn take(&self) -> T {
-        self.with(std::mem::take)
-    }
-}
-
 /// Seconds as the simulator counts them.
 pub fn ns(s: f64) -> u64 {
     (s * 1e9) as u64
+}
+
+/// A period in seconds as a range of nanoseconds.
+pub fn period_ns((from_s, until_s): (f64, f64)) -> Range<u64> {
+    ns(from_s)..ns(until_s)
+}
+
+/// The number of instants that fall into a period, which is in seconds.
+pub fn count_in(instants_ns: &[u64], period_s: (f64, f64)) -> usize {
+    instants_ns.iter().filter(|at_ns| period_ns(period_s).contains(at_ns)).count()
+}
+
+/// The output of a future, or `None` if it takes longer than `timeout_s`.
+pub async fn within<F: Future>(timeout_s: f64, future: F) -> Option<F::Output> {
+    tokio::time::timeout(Duration::from_secs_f64(timeout_s), future).await.ok()
+}
+
+/// Independent loss of a share of the messages from one host to another, in parts per million.
+pub fn lossy(from: &str, to: &str, loss_ppm: u32) -> FaultKind {
+    let (from, to) = (vec![Target(from.into())], vec![Target(to.into())]);
+    Messages { from, to, kinds: Vec::new(), chaos: Chaos { loss_ppm, ..Chaos::NONE } }.into()
 }
 
 /// A fault, given its beginning and its length, both in seconds.
@@ -172,34 +139,6 @@ pub async fn sleep_until(host: &Host, t_ns: u64) {
     if t_ns > now_ns {
         host.sleep(Duration::from_nanos(t_ns - now_ns)).await;
     }
-}
-
-/// Starts a task for each request of the load when its time comes, and follows it; `request` gets its number, and says in the
-/// end whether it was served.
-pub async fn drive<F>(host: Host, load: Rc<[Arrival]>, request: impl Fn(usize, Arrival) -> F)
-where
-    F: Future<Output = bool> + 'static,
-{
-    let own = host.clone();
-    drive_unfollowed(host, load, move |number, arrival| {
-        let followed = life::follow(own.clone(), request(number, arrival));
-        async move {
-            followed.await;
-        }
-    })
-    .await;
-}
-
-/// As [`drive`], for requests of others, that only keep a server busy.
-pub async fn drive_unfollowed<F>(host: Host, load: Rc<[Arrival]>, request: impl Fn(usize, Arrival) -> F)
-where
-    F: Future<Output = ()> + 'static,
-{
-    for (number, arrival) in load.iter().enumerate() {
-        sleep_until(&host, arrival.at_us * 1000).await;
-        host.spawn(request(number, *arrival));
-    }
-    std::future::pending().await
 }
 
 /// Requests at `per_s` a second from 0 on, one at a random place within each interval of 1 / `per_s`: the rate is exact,
@@ -238,7 +177,33 @@ pub fn poisson(stream: &mut Stream, per_s: f64, until_s: f64, kind: u32) -> Vec<
     }
 }
 
+/// Assigns each request a random kind below `kinds`, such as its client.
+pub fn dealt(mut load: Vec<Arrival>, stream: &mut Stream, kinds: u32) -> Vec<Arrival> {
+    load.iter_mut().for_each(|arrival| arrival.kind = stream.random_range(0..kinds));
+    load
+}
+
 /// The stream of random numbers from which a story's load is drawn.
 pub fn load_stream(seed: u64) -> Stream {
     rng::stream(seed, "load")
+}
+
+/// A value that the hosts of a test share with the test.
+#[cfg(test)]
+#[derive(Clone)]
+pub struct Notes<T>(std::sync::Arc<std::sync::Mutex<T>>);
+
+#[cfg(test)]
+impl<T: Default> Notes<T> {
+    pub fn new(notes: T) -> Notes<T> {
+        Notes(std::sync::Arc::new(notes.into()))
+    }
+
+    pub fn with<R>(&self, f: impl FnOnce(&mut T) -> R) -> R {
+        f(&mut schism::host::lock(&self.0))
+    }
+
+    pub fn take(&self) -> T {
+        self.with(std::mem::take)
+    }
 }

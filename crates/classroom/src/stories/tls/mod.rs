@@ -361,7 +361,7 @@ mod tests {
             }
         });
         let ran = world.run().unwrap();
-        (ran.digest, log.take())
+        (ran.trace, log.take())
     }
 
     #[test]
