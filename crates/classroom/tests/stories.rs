@@ -10,7 +10,7 @@ use schism_classroom::report::drawn::Chart;
 use schism_classroom::stories::claim::{Claim, Decides, join};
 use schism_classroom::stories::lesson::{grade, seed_of};
 use schism_classroom::stories::list::{Listed, STORIES, listed};
-use schism_classroom::stories::model::Variant;
+use schism_classroom::stories::Variant;
 use schism_classroom::stories::question::{Choice, Question, letter_of};
 use schism_classroom::stories::trial::play;
 use schism_classroom::stories::{self, Comparison, StoryFile, StoryRun, catalogue, find};

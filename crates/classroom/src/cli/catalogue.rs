@@ -1,42 +1,26 @@
 //! The lessons and the cases, one a line.
 
-use crate::stories;
-use crate::stories::case;
-use schism::report::json;
+use crate::stories::{self, StoryFile, case};
+use schism::report::json::line;
 use schism_cli::{Exit, Failure, Terminal};
 use schism_viewer::style::hang;
-use serde::Serialize;
-
-#[derive(Serialize)]
-struct LessonLine<'a> {
-    name: &'a str,
-    title: &'a str,
-    version: u32,
-    variants: Vec<&'static str>,
-}
-
-#[derive(Serialize)]
-struct CaseLine<'a> {
-    name: &'a str,
-    title: &'a str,
-    minutes: u32,
-}
+use serde_json::json;
 
 /// Shows the lessons, then the cases.
 pub fn list(terminal: &mut Terminal) -> Result<Exit, Failure> {
     let (lessons, cases) = (stories::catalogue(), case::cases());
     if terminal.json {
-        for story in &lessons {
-            let (variants, version) = (story.model.variant_names(), story.lesson.version);
-            let line = LessonLine { name: &story.name, title: &story.title, version, variants };
-            terminal.line(&json::line("lesson", line))?;
+        for StoryFile { name, title, lesson, model, .. } in &lessons {
+            let variants = model.variant_names();
+            terminal.line(&line(
+                "lesson",
+                json!({"name": name, "title": title, "version": lesson.version, "variants": variants}),
+            ))?;
         }
         for case in &cases {
-            let line = CaseLine { name: &case.name, title: &case.title, minutes: case.minutes };
-            terminal.line(&json::line("case", line))?;
+            terminal.line(&line("case", json!({"name": case.name, "title": case.title, "minutes": case.minutes})))?;
         }
-        let counts = serde_json::json!({"lessons": lessons.len(), "cases": cases.len()});
-        terminal.line(&json::line("lessons", counts))?;
+        terminal.line(&line("lessons", json!({"lessons": lessons.len(), "cases": cases.len()})))?;
         return Ok(Exit::Expected);
     }
     table(lessons.iter().map(|story| (&*story.name, &*story.title)), terminal)?;

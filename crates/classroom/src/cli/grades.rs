@@ -32,7 +32,7 @@ pub struct Grade {
 }
 
 /// The state of an answer's file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, strum::IntoStaticStr)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 enum State {
@@ -45,6 +45,7 @@ enum State {
     /// It was given to another version of the lesson.
     WrongVersion,
     /// It is no answer.
+    #[default]
     Unreadable,
 }
 
@@ -58,7 +59,7 @@ impl State {
 type Checked = Result<Vec<Judged>, (State, String)>;
 
 /// One file, graded.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 struct Row {
     file: String,
     student: Option<String>,
@@ -70,16 +71,6 @@ struct Row {
     why: Option<String>,
     #[serde(skip)]
     judged: Vec<Judged>,
-}
-
-#[derive(Serialize)]
-struct Summary {
-    files: usize,
-    ok: usize,
-    edited: usize,
-    duplicate: usize,
-    wrong_version: usize,
-    unreadable: usize,
 }
 
 impl Grade {
@@ -136,19 +127,7 @@ impl Grade {
         let answer = match answer {
             Ok(answer) => answer,
             Err(why) => {
-                let (state, why) = (State::Unreadable, Some(why.clone()));
-                let none = None;
-                return Ok(Row {
-                    file: shown,
-                    student: none,
-                    lesson: None,
-                    state,
-                    score: None,
-                    of: None,
-                    answer: None,
-                    why,
-                    judged: Vec::new(),
-                });
+                return Ok(Row { file: shown, state: State::Unreadable, why: Some(why.clone()), ..Row::default() });
             }
         };
         let is_named = |file: &Path| file.file_name().and_then(|name| name.to_str()) == Some(&answer.file_name());
@@ -220,14 +199,9 @@ impl Grade {
             for row in rows {
                 terminal.line(&json::line("grade", row))?;
             }
-            let summary = Summary {
-                files: rows.len(),
-                ok: count(State::Ok),
-                edited: count(State::Edited),
-                duplicate: count(State::Duplicate),
-                wrong_version: count(State::WrongVersion),
-                unreadable: count(State::Unreadable),
-            };
+            let states = [State::Ok, State::Edited, State::Duplicate, State::WrongVersion, State::Unreadable];
+            let mut summary = BTreeMap::from(states.map(|state| (state.name(), count(state))));
+            summary.insert("files", rows.len());
             return terminal.line(&json::line("grades", summary));
         }
         let width = rows.iter().map(|row| row.file.chars().count()).max().unwrap_or(0) + 2;

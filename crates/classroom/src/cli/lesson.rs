@@ -1,32 +1,31 @@
 //! `cargo classroom lesson`: a story for a class, with a question before the answer; or a case.
 
 use super::answer::hand_in;
-use super::case::{Steps, solve};
+use super::case::solve;
 use super::catalogue;
 use super::grades::Grade;
-use super::wording::{choice_text, usage, verdict, working};
+use super::wording::{prompt, show, usage, working};
 use crate::report::answer::{HandedIn, file_name, student};
-use crate::report::{self, page};
-use crate::stories::case;
-use crate::stories::claim::Claim;
-use crate::stories::evidence::Table;
+use crate::report::case::Steps;
+use crate::report::lesson::{Prompt, Review};
+use crate::report::page;
+use crate::report::text::{basis, claims, introduction, paragraphs};
 use crate::stories::file::is_story;
-use crate::stories::lesson::{grade, score, seed_of};
-use crate::stories::question::{Judged, Question};
-use crate::stories::{self, Comparison, StoryFile, Variant};
+use crate::stories::lesson::seed_of;
+use crate::stories::question::Question;
+use crate::stories::{self, Comparison, StoryFile, Variant, case};
 use clap::{Args, Subcommand};
-use schism::report::json;
+use schism::report::json::line;
 use schism::report::page::page as run_page;
 use schism::run::{self, Options, System};
 use schism::scenario::suggest::allowed;
 use schism::scenario::{self, bounds};
-use schism::trace::digest::Digest;
 use schism_cli::recordings::{portable, write_page};
 use schism_cli::unwritten::Unwritten;
 use schism_cli::{Exit, Failure, OneSeed, Terminal};
-use schism_viewer::style::{Style, Tone, WIDTH, hang, wrap};
-use serde::Serialize;
-use std::io::{BufRead, IsTerminal};
+use schism_viewer::style::{Tone, WIDTH, hang, wrap};
+use serde_json::json;
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `lesson`.
@@ -83,41 +82,6 @@ enum Also {
     Grade(Grade),
 }
 
-#[derive(Serialize)]
-struct ToldLine<'a> {
-    name: &'a str,
-    title: &'a str,
-    version: u32,
-    seed: u64,
-    variants: Vec<&'a str>,
-    setting: &'a str,
-    evidence: &'a [Table],
-    questions: Vec<AskedLine<'a>>,
-}
-
-/// A question without its answer.
-#[derive(Serialize)]
-struct AskedLine<'a> {
-    ask: &'a str,
-    choices: Vec<&'a str>,
-}
-
-#[derive(Serialize)]
-struct RevealedLine<'a> {
-    name: &'a str,
-    version: u32,
-    seed: u64,
-    student: Option<&'a str>,
-    answer: Option<&'a [String]>,
-    judged: &'a [Judged],
-    score: usize,
-    of: usize,
-    claims: &'a [Claim],
-    moral: &'a str,
-    digest: Digest,
-    file: Option<String>,
-}
-
 impl Lesson {
     /// Tells, asks, and shows what happened.
     pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
@@ -131,7 +95,9 @@ impl Lesson {
         let of_the_other = |what: &str, option: &str, own: &str| {
             Failure::Usage(format!("`{name}` is a {what} and has no {option}; {own}"))
         };
-        match (case::case(name), self.prediction.given(), self.steps.given()) {
+        let step =
+            if self.steps.asked.is_empty() { self.steps.cause.as_ref().map(|_| "--cause") } else { Some("--ask") };
+        match (case::case(name), self.prediction.given(), step) {
             (Some(_), Some(option), _) => {
                 Err(of_the_other("case", option, "it is solved with --ask, --cause and --cure"))
             }
@@ -149,24 +115,16 @@ impl Lesson {
         let seed = student.as_deref().map_or(self.seed.seed, |student| seed_of(student, &story.name));
         let mut story = story.told(seed);
         let file = self.file(name, &story)?;
-        if story.lesson.is_unmarked() {
-            tell(&story, terminal)?;
-            let StoryFile { lesson, model, .. } = &mut story;
-            working(terminal, 1, |_| lesson.mark_by_runs(&**model, seed))?;
-            if !terminal.json {
-                let style = terminal.style;
-                terminal.print(&style.plain_text(&not_asked(&story.lesson.left_out)))?;
-            }
+        // Bad answers are refused before any output, unless the runs decide which questions are asked.
+        if let Some(answer) = answer.as_ref().filter(|_| !story.lesson.is_unmarked()) {
+            story.lesson.read(answer).map_err(usage)?;
         }
+        introduce(&mut story, seed, terminal)?;
         let story = &story;
         let answer = answer.as_deref().map(|text| story.lesson.read(text)).transpose().map_err(usage)?;
         let needs_all = answer.is_some() || *reveal;
         let all = story.model.variants();
         let shown: Vec<_> = all.iter().filter(|variant| needs_all || variant.name == story.lesson.evidence).collect();
-        // There is something to read while it runs.
-        if !story.lesson.is_unmarked() {
-            tell(story, terminal)?;
-        }
         let run = |variants: Vec<&'static Variant>, terminal: &Terminal| {
             let steps = variants.len();
             working(terminal, steps, |done| stories::compare_telling(&*story.model, variants, seed, done))
@@ -223,50 +181,33 @@ impl Lesson {
         (file, again): (Option<&Path>, &str),
         terminal: &mut Terminal,
     ) -> Result<(), Failure> {
-        let judged = answer.map_or(Vec::new(), |answer| grade(&story.lesson, answer, &compared.claims));
+        let (review, lesson, seed) = (Review::new(story, compared, answer), &story.lesson, compared.seed);
+        let Review { score, digest, .. } = review;
+        let judged = if answer.is_some() { &review.judged[..] } else { &[] };
         if terminal.json {
-            return terminal.line(&json::line(
-                "revealed",
-                RevealedLine {
-                    name: &story.name,
-                    version: story.lesson.version,
-                    seed: compared.seed,
-                    student: self.prediction.student.as_deref(),
-                    answer,
-                    judged: &judged,
-                    score: score(&judged),
-                    of: story.lesson.questions.len(),
-                    claims: &compared.claims,
-                    moral: &story.lesson.moral,
-                    digest: compared.digest(),
-                    file: file.map(|file| file.display().to_string()),
-                },
-            ));
+            let revealed = json!({
+                "name": story.name, "version": lesson.version, "seed": seed, "student": self.prediction.student,
+                "answer": answer, "judged": judged, "score": score, "of": lesson.questions.len(), "claims": compared.claims,
+                "moral": lesson.moral, "digest": digest, "file": file.map(|file| file.display().to_string()),
+            });
+            return terminal.line(&line("revealed", revealed));
         }
         let style = terminal.style;
         let mut text = format!("\n{}\n", style.paint(Tone::Strong, "What happened"));
         // Who answered wants to know whether it was right; the table is there on demand, or if something is wrong with it.
         if self.prediction.reveal || !compared.holds() {
-            text.push_str(&format!("{}\n", report::claims(story, &compared.claims, style)));
-            text.push_str(&format!("\n{}\n", report::basis(story)));
+            text += &format!("{}\n\n{}\n", claims(story, &compared.claims, style), basis(story));
         }
-        let none = vec![String::new(); story.lesson.questions.len()];
-        let explained = grade(&story.lesson, answer.unwrap_or(&none), &compared.claims);
-        for (number, (question, judged)) in (1..).zip(story.lesson.questions.iter().zip(&explained)) {
-            text.push_str(&format!("\n{}\n", explanation(number, question, judged, style)));
-        }
-        text.push_str(&paragraphs(&story.lesson.moral));
+        text += &review.text(style);
         if !self.prediction.reveal {
-            text.push_str(&format!("\n{}\n", hang("", &format!("All measurements: {again}"), 2)));
+            text += &format!("\n{}\n", hang("", &format!("All measurements: {again}"), 2));
         }
         if !judged.is_empty() {
-            text.push_str(&format!("\n{} of {} right", score(&judged), judged.len()));
-            text.push_str(&file.map_or(".\n".into(), |file| format!("; handed in as {}\n", file.display())));
+            let end = file.map_or(".".into(), |file| format!("; handed in as {}", file.display()));
+            text += &format!("\n{score} of {} right{end}\n", judged.len());
         }
-        let same =
-            format!("seed {}, lesson version {}, digest {}", compared.seed, story.lesson.version, compared.digest());
-        text.push_str(&format!("{}\n", style.paint(Tone::Dim, &same)));
-        terminal.print(&style.plain_text(&text))
+        text += &style.paint(Tone::Dim, &format!("seed {seed}, lesson version {}, digest {digest}", lesson.version));
+        show(terminal, &(text + "\n"))
     }
 }
 
@@ -302,104 +243,45 @@ fn page_of(name: &str, story: &StoryFile, compared: &Comparison) -> Result<Strin
     Ok(run_page(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))
 }
 
-/// How one answer was judged, and why; of a question that was not answered, what is right.
-fn explanation(number: usize, question: &Question, judged: &Judged, style: Style) -> String {
-    let Judged { answer, right, solution, because, .. } = judged;
-    let given = format!("{answer} {}", question.unit());
-    let said =
-        if answer.is_empty() { format!("It is {solution}.") } else { verdict(given.trim(), *right, solution, style) };
-    let mut text = format!("{number}. {said}");
-    if !because.is_empty() {
-        text.push_str(&format!("\n{}", hang("   ", because, 3)));
+/// Shows the setting, so that there is something to read during the runs. Of a changed story, it marks the choices by
+/// runs, and names the questions that are left without a solution.
+fn introduce(story: &mut StoryFile, seed: u64, terminal: &mut Terminal) -> Result<(), Failure> {
+    let StoryFile { name, title, lesson, model, .. } = story;
+    if !terminal.json {
+        show(terminal, &introduction(name, title, &paragraphs(&lesson.setting), terminal.style))?;
     }
-    for (choice, letter) in question.choices.iter().zip('a'..).filter(|(_, letter)| *answer != letter.to_string()) {
-        text.push_str(&format!("\n{}", choice_text(letter, &choice.because)));
-    }
-    text
-}
-
-/// What is known before anything runs.
-fn tell(story: &StoryFile, terminal: &mut Terminal) -> Result<(), Failure> {
-    if terminal.json {
+    if !lesson.is_unmarked() {
         return Ok(());
     }
-    let style = terminal.style;
-    let title = style.paint(Tone::Strong, &wrap(&format!("{}: {}", story.name, story.title), WIDTH, 2));
-    terminal.print(&style.plain_text(&format!("{title}\n{}", paragraphs(&story.lesson.setting))))
-}
-
-/// The questions that a changed story leaves without an answer.
-fn not_asked(questions: &[Question]) -> String {
-    let asked = |question: &Question| {
-        let asked = format!("Not asked, since it is about the story as it is shipped: {}", question.ask);
-        format!("\n{}\n", wrap(&asked, WIDTH, 0))
-    };
-    questions.iter().map(asked).collect()
+    working(terminal, 1, |_| lesson.mark_by_runs(&**model, seed))?;
+    if !terminal.json {
+        for Question { ask, .. } in &lesson.left_out {
+            let text = format!("Not asked, since it is about the story as it is shipped: {ask}");
+            show(terminal, &format!("\n{}\n", wrap(&text, WIDTH, 0)))?;
+        }
+    }
+    Ok(())
 }
 
 /// The evidence and the questions; gives nothing away.
 fn question(story: &StoryFile, compared: &Comparison, terminal: &mut Terminal) -> Result<(), Failure> {
-    let evidence = compared.runs.iter().filter(|run| run.setup.variant == story.lesson.evidence);
-    let tables: Vec<Table> = evidence.flat_map(|run| run.observed.evidence.clone()).collect();
-    let questions = &story.lesson.questions;
-    if terminal.json {
-        return terminal.line(&json::line(
-            "lesson",
-            ToldLine {
-                name: &story.name,
-                title: &story.title,
-                version: story.lesson.version,
-                seed: compared.seed,
-                variants: story.model.variant_names(),
-                setting: &story.lesson.setting,
-                evidence: &tables,
-                questions: questions
-                    .iter()
-                    .map(|question| AskedLine {
-                        ask: &question.ask,
-                        choices: question.choices.iter().map(|choice| choice.text.as_str()).collect(),
-                    })
-                    .collect(),
-            },
-        ));
+    let view = Prompt::new(story, compared);
+    if !terminal.json {
+        return show(terminal, &view.text());
     }
-    let style = terminal.style;
-    let mut text = String::new();
-    tables.iter().for_each(|table| text.push_str(&format!("\n{}\n", report::table(table))));
-    for (number, question) in (1..).zip(questions) {
-        text.push_str(&format!("\n{}\n", question_text(number, question)));
-    }
-    terminal.print(&style.plain_text(&text))
-}
-
-/// The paragraphs of a text, each after an empty line.
-fn paragraphs(text: &str) -> String {
-    text.split("\n\n").map(|paragraph| format!("\n{}\n", wrap(paragraph, WIDTH, 0))).collect()
-}
-
-fn question_text(number: usize, question: &Question) -> String {
-    let mut lines = vec![wrap(&format!("{number}. {}", question.ask), WIDTH, 3)];
-    lines.extend(question.choices.iter().zip('a'..).map(|(choice, letter)| choice_text(letter, &choice.text)));
-    lines.join("\n")
+    let tables: Vec<_> = view.evidence.iter().map(|chart| &chart.table).collect();
+    let told = json!({
+        "name": story.name, "title": story.title, "version": story.lesson.version, "seed": compared.seed,
+        "variants": story.model.variant_names(), "setting": story.lesson.setting, "evidence": tables, "questions": view.questions,
+    });
+    terminal.line(&line("lesson", told))
 }
 
 /// Asks the user at the terminal, until each question has an answer.
 fn ask(story: &StoryFile, terminal: &mut Terminal) -> Result<Vec<String>, Failure> {
-    let mut answers = Vec::new();
-    let mut lines = std::io::stdin().lock().lines();
     terminal.line("")?;
-    for (number, question) in (1..).zip(&story.lesson.questions) {
-        loop {
-            terminal.print(&format!("Your answer to {number}: "))?;
-            terminal.flush()?;
-            let Some(line) = lines.next() else {
-                return Err(Failure::Usage("the answers ended before the questions did".into()));
-            };
-            match question.read(&line?) {
-                Ok(answer) => break answers.push(answer),
-                Err((problem, help)) => terminal.line(&format!("{problem}; {help}"))?,
-            }
-        }
-    }
-    Ok(answers)
+    let questions = (1..).zip(&story.lesson.questions);
+    questions
+        .map(|(number, question)| prompt(terminal, &format!("Your answer to {number}: "), |text| question.read(text)))
+        .collect()
 }

@@ -3,12 +3,11 @@
 use crate::stories::model::Complaint;
 use schism_cli::warn::warn;
 use schism_cli::{Failure, Terminal};
-use schism_viewer::style::{Style, Tone, hang};
-use std::io::{IsTerminal, stderr};
+use std::io::{IsTerminal, stderr, stdin};
 
 /// A complaint about an argument.
-pub fn usage((problem, help): Complaint) -> Failure {
-    Failure::Usage(format!("{problem}; {help}"))
+pub fn usage(complaint: Complaint) -> Failure {
+    Failure::Usage(complaint.to_string())
 }
 
 /// Says on standard error, before the work begins, that it takes a while: with a bar on a terminal, elsewhere with a line.
@@ -25,15 +24,27 @@ pub fn working<T>(terminal: &Terminal, steps: usize, work: impl FnOnce(&(dyn Fn(
     done
 }
 
-/// How an answer was judged: `50 s: wrong. It is 2.1 s.`
-pub fn verdict(chosen: &str, is_right: bool, solution: &str, style: Style) -> String {
-    let (tone, word) = if is_right { (Tone::Good, "right") } else { (Tone::Bad, "wrong") };
-    let said = format!("{chosen}: {}.", style.paint(tone, word));
-    // A letter that is right says all; of a number the run knows more digits.
-    if chosen == solution { said } else { format!("{said} It is {solution}.") }
+/// Prints text, without the characters that the terminal cannot show.
+pub fn show(terminal: &mut Terminal, text: &str) -> Result<(), Failure> {
+    terminal.print(&terminal.style.plain_text(text))
 }
 
-/// The explanation of a choice, after its letter.
-pub fn choice_text(letter: char, text: &str) -> String {
-    hang(&format!("   {letter}) "), text, 6)
+/// Prompts for a line until `parse` accepts one. Fails if the input ends.
+pub fn prompt<T>(
+    terminal: &mut Terminal,
+    text: &str,
+    mut parse: impl FnMut(&str) -> Result<T, Complaint>,
+) -> Result<T, Failure> {
+    loop {
+        terminal.print(text)?;
+        terminal.flush()?;
+        let mut line = String::new();
+        if stdin().read_line(&mut line)? == 0 {
+            return Err(Failure::Usage("the answers ended before the questions did".into()));
+        }
+        match parse(line.trim()) {
+            Ok(answer) => return Ok(answer),
+            Err(complaint) => terminal.line(&complaint.to_string())?,
+        }
+    }
 }

@@ -3,153 +3,31 @@
 //! A question repeats all that was asked before: the engine remembers nothing, and the run that a case is comes out the
 //! same.
 
-use super::lesson::{SEED, paragraphs};
+use super::lesson::{SEED, reply};
 use super::setting::Seed;
-use super::target;
-use crate::report::case::{InquiryLine, Verdict, cause_verdict, cure_verdict, inquiries, outcome, sentence};
-use crate::stories::case::{Case, Opened, case, names};
-use crate::stories::question::chosen;
-use schism::report::json;
+use crate::report::case::{CaseView, Steps};
+use crate::stories::case::{case, names};
 use schism::report::lives::Lives;
 use schism::scenario::suggest::allowed;
-use schism::trace::digest::Digest;
-use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::error::Error;
 
-/// A case, what was asked for, and what was decided.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-pub struct Asked {
-    /// The case's name.
-    case: String,
-    /// The seed of its run.
-    #[serde(default)]
-    seed: Option<Seed>,
-    /// Numbers of inquiries, from 1.
-    #[serde(default)]
-    asked: Vec<usize>,
-    /// The letter of the cause.
-    #[serde(default)]
-    cause: Option<String>,
-    /// The letter of the cure.
-    #[serde(default)]
-    cure: Option<String>,
-}
-
-/// A case as far as it is solved.
-#[derive(Serialize)]
-struct Progress<'a> {
-    name: &'a str,
-    title: &'a str,
-    seed: String,
-    minutes: u32,
-    used: u32,
-    situation: Vec<String>,
-    symptom: String,
-    inquiries: Vec<InquiryLine<'a>>,
-    /// If requests were followed.
-    requests: Option<Requests>,
-    causes: Vec<&'a str>,
-    cause: Option<Verdict<'a>>,
-    /// What can be done about the cause, once one was named.
-    cure: Option<Choices<'a>>,
-    outcome: Option<Outcome<'a>>,
-    command: String,
-    target: &'static str,
-}
-
-/// The requests of the run.
-#[derive(Serialize)]
-struct Requests {
-    lives: Lives,
-    until_us: u64,
-}
-
-#[derive(Serialize)]
-struct Choices<'a> {
-    ask: &'a str,
-    choices: Vec<&'a str>,
-}
-
-#[derive(Serialize)]
-struct Outcome<'a> {
-    verdict: Verdict<'a>,
-    ran: String,
-    moral: Vec<String>,
-    digest: Digest,
-}
-
-/// The case, as a line of JSON.
-///
-/// # Errors
-/// If there is no such case or seed, if all that was asked for takes too long, if a letter is none, or if the run fails.
-pub fn progress(asked: &Asked) -> Result<String, String> {
-    let complaint = |(problem, help): (String, String)| format!("{problem}; {help}");
-    let unknown = || format!("there is no case `{}`; {}", asked.case, allowed(&asked.case, names()));
-    let seed = asked.seed.as_ref().map_or(Ok(SEED), Seed::number)?;
-    let case = case(&asked.case).ok_or_else(unknown)?.told(seed);
-    let used = case.minutes_for(&asked.asked).map_err(complaint)?;
-    let letter =
-        |text: &Option<String>, of| text.as_deref().map(|text| chosen(text, of)).transpose().map_err(complaint);
-    let cause = letter(&asked.cause, case.causes.len())?;
-    let cure = letter(&asked.cure, case.cure.choices.len())?;
-    if cause.is_none() && cure.is_some() {
-        return Err("name the cause before you choose a cure".into());
+/// The case after these steps, as a line of JSON. Fails if the name, the seed or a step is invalid, or if a run fails.
+pub(super) fn progress(name: &str, seed: Option<&Seed>, steps: &Steps) -> Result<String, Box<dyn Error>> {
+    let seed = seed.map_or(Ok(SEED), Seed::number)?;
+    let case = case(name).ok_or_else(|| format!("there is no case `{name}`; {}", allowed(name, names())))?.told(seed);
+    let (cause, cure) = steps.check(&case)?;
+    let mut view = CaseView::open(&case, seed)?;
+    view.ask(&steps.asked)?;
+    if let Some(cause) = cause {
+        view.name_cause(cause);
     }
-    if cause.is_some() {
-        case.may_name_a_cause(&asked.asked).map_err(complaint)?;
+    if let Some(cure) = cure {
+        view.try_cure(cure)?;
     }
-    let opened = case.open(seed).map_err(|error| error.to_string())?;
-    let follows = asked.asked.iter().any(|number| case.inquiries[number - 1].follow);
-    let choices = || Choices {
-        ask: &case.cure.ask,
-        choices: case.cure.choices.iter().map(|choice| choice.text.as_str()).collect(),
-    };
-    let outcome = cure.map(|cure| cured(&case, &opened, cure, seed)).transpose()?;
-    Ok(json::line(
-        "case",
-        Progress {
-            name: &case.name,
-            title: &case.title,
-            seed: seed.to_string(),
-            minutes: case.minutes,
-            used,
-            situation: paragraphs(&case.situation),
-            symptom: sentence(&opened.symptom),
-            inquiries: inquiries(&case, &opened, &asked.asked),
-            requests: follows.then(|| requests(&opened)),
-            causes: case.causes.iter().map(|cause| cause.text.as_str()).collect(),
-            cause: cause.map(|cause| cause_verdict(&case, cause)),
-            cure: cause.map(|_| choices()),
-            outcome,
-            command: command(asked, seed),
-            target: target(),
-        },
-    ))
-}
-
-fn requests(opened: &Opened) -> Requests {
-    let until_us = (opened.simulated_s * 1e6) as u64;
-    Requests { lives: Lives::of(&opened.lives), until_us }
-}
-
-fn cured<'a>(case: &'a Case, opened: &Opened, cure: usize, seed: u64) -> Result<Outcome<'a>, String> {
-    let tried = case.try_cure(cure, seed).map_err(|error| error.to_string())?;
-    Ok(Outcome {
-        verdict: cure_verdict(case, cure),
-        ran: outcome(case, cure, tried.as_deref()),
-        moral: paragraphs(&case.moral),
-        digest: opened.digest,
-    })
-}
-
-/// What shows the same in a terminal.
-fn command(asked: &Asked, seed: u64) -> String {
-    let numbers: Vec<String> = asked.asked.iter().map(usize::to_string).collect();
-    let ask = if numbers.is_empty() { String::new() } else { format!(" --ask {}", numbers.join(",")) };
-    let option = |name: &str, letter: &Option<String>| {
-        letter.as_ref().map_or(String::new(), |letter| format!(" --{name} {letter}"))
-    };
-    let decided = option("cause", &asked.cause) + &option("cure", &asked.cure);
-    format!("cargo classroom lesson {} --seed {seed}{ask}{decided}", asked.case)
+    let until_us = (view.opened.simulated_s * 1e6) as u64;
+    let requests = view.follows.then(|| json!({"lives": Lives::of(&view.opened.lives), "until_us": until_us}));
+    Ok(reply("case", seed, view, json!({"requests": requests, "command": steps.command(name, seed)})))
 }
 
 #[cfg(test)]

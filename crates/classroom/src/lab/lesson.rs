@@ -5,16 +5,15 @@
 use super::setting::Seed;
 use super::target;
 use crate::report::answer::{HandedIn, student};
-use crate::report::drawn::Chart;
-use crate::report::page::{Shown, until_us};
+use crate::report::lesson::{Prompt, Review, Runs};
 use crate::stories::case::{Case, cases};
-use crate::stories::claim::Claim;
-use crate::stories::lesson::{grade, score, seed_of};
+use crate::stories::lesson::seed_of;
 use crate::stories::list::names;
-use crate::stories::question::Judged;
-use crate::stories::{Comparison, StoryFile, catalogue, compare_in_turn, find};
-use schism::trace::digest::Digest;
+use crate::stories::{StoryFile, catalogue, compare_in_turn, find};
+use schism::report::json::line;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::error::Error;
 
 /// A lesson, and the seed of its runs.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -50,167 +49,57 @@ impl Asked {
     }
 }
 
-/// The lessons and the cases.
-#[derive(Serialize)]
-pub struct List {
-    lessons: Vec<Entry>,
-    cases: Vec<CaseEntry>,
+/// An answer of the engine: the fields of a view and of `more`, the seed and the kind of engine.
+pub(super) fn reply(kind: &str, seed: u64, view: impl Serialize, more: impl Serialize) -> String {
+    // The seed is text, because a script's integers end at 2^53.
+    line(
+        kind,
+        Merged { view, more: Merged { view: more, more: json!({"seed": seed.to_string(), "target": target()}) } },
+    )
 }
 
+/// The fields of two objects in one.
 #[derive(Serialize)]
-struct CaseEntry {
-    name: String,
-    title: String,
-    minutes: u32,
-}
-
-#[derive(Serialize)]
-struct Entry {
-    name: String,
-    title: String,
-    questions: usize,
-}
-
-/// A lesson before an answer.
-#[derive(Serialize)]
-pub struct Unanswered {
-    name: String,
-    title: String,
-    version: u32,
-    /// As text: a script's numbers end at 2^53.
-    seed: String,
-    student: Option<String>,
-    setting: Vec<String>,
-    evidence: Vec<Chart>,
-    questions: Vec<Open>,
-    target: &'static str,
-}
-
-/// A question without its answer.
-#[derive(Serialize)]
-struct Open {
-    ask: String,
-    /// Of the number that is asked for; empty for a choice.
-    unit: &'static str,
-    choices: Vec<String>,
-}
-
-/// A lesson after an answer.
-#[derive(Serialize)]
-pub struct Answered {
-    name: String,
-    seed: String,
-    judged: Vec<Judged>,
-    score: usize,
-    /// For each question the reasons of its choices.
-    reasons: Vec<Vec<String>>,
-    /// For each question the claim and the variant that it asks about, if it asks for a number.
-    asked_about: Vec<Option<(String, String)>>,
-    variants: Vec<Shown>,
-    /// When the longest run ends, in simulated microseconds.
-    until_us: u64,
-    claims: Vec<Claim>,
-    assumptions: Vec<String>,
-    modelled: &'static [&'static str],
-    moral: Vec<String>,
-    /// The scenario whose run is shown as a film.
-    film: Option<String>,
-    digest: Digest,
-    command: String,
-    /// The file to hand in, if a student answered.
-    file: Option<File>,
-    target: &'static str,
-}
-
-#[derive(Serialize)]
-struct File {
-    name: String,
-    text: String,
+struct Merged<A, B> {
+    #[serde(flatten)]
+    view: A,
+    #[serde(flatten)]
+    more: B,
 }
 
 /// The lessons and the cases, in the order in which a class would meet them.
-pub fn list() -> List {
-    let entry =
-        |story: StoryFile| Entry { questions: story.lesson.questions.len(), name: story.name, title: story.title };
-    let case = |case: Case| CaseEntry { minutes: case.minutes, name: case.name, title: case.title };
-    List { lessons: catalogue().into_iter().map(entry).collect(), cases: cases().into_iter().map(case).collect() }
+pub(super) fn list() -> String {
+    let lesson = |it: &StoryFile| json!({"name": it.name, "title": it.title, "questions": it.lesson.questions.len()});
+    let case = |it: &Case| json!({"name": it.name, "title": it.title, "minutes": it.minutes});
+    let (lessons, cases): (Vec<_>, Vec<_>) =
+        (catalogue().iter().map(lesson).collect(), cases().iter().map(case).collect());
+    line("lessons", json!({"lessons": lessons, "cases": cases}))
 }
 
-/// Paragraphs, each in one line.
-pub(super) fn paragraphs(text: &str) -> Vec<String> {
-    let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    text.split("\n\n").map(one_line).filter(|text| !text.is_empty()).collect()
-}
-
-/// A lesson up to its questions; only the variant that an engineer on call would look at is run.
-///
-/// # Errors
-/// If there is no such lesson, the ID or the seed is none, or the run is not wanted any more.
-pub fn unanswered(asked: &Asked, is_wanted: &dyn Fn() -> bool) -> Result<Unanswered, String> {
+/// A lesson up to its questions; only the variant that an engineer on call would look at is run. Fails if the lesson, the
+/// ID or the seed is invalid, or if the run is cancelled.
+pub(super) fn unanswered(asked: &Asked, is_wanted: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
     let (story, seed) = asked.story()?;
-    let shown = story.model.variant(&story.lesson.evidence);
-    let compared = compare_in_turn(&*story.model, shown, seed, is_wanted).map_err(|error| error.to_string())?;
-    let open = |question: &crate::stories::question::Question| Open {
-        ask: question.ask.clone(),
-        unit: question.unit(),
-        choices: question.choices.iter().map(|choice| choice.text.clone()).collect(),
-    };
-    Ok(Unanswered {
-        version: story.lesson.version,
-        seed: seed.to_string(),
-        student: asked.student.clone(),
-        setting: paragraphs(&story.lesson.setting),
-        evidence: compared.runs.iter().flat_map(|run| &run.observed.evidence).map(Chart::of).collect(),
-        questions: story.lesson.questions.iter().map(open).collect(),
-        target: target(),
-        name: story.name,
-        title: story.title,
-    })
+    let compared = compare_in_turn(&*story.model, story.model.variant(&story.lesson.evidence), seed, is_wanted)?;
+    Ok(reply("lesson", seed, Prompt::new(&story, &compared), json!({"student": asked.student})))
 }
 
-/// Runs all variants and marks an answer.
-///
-/// # Errors
-/// As [`unanswered`]; and if the answer does not fit the questions, with what is allowed.
-pub fn answered(asked: &Asked, answer: &[String], is_wanted: &dyn Fn() -> bool) -> Result<Answered, String> {
+/// Runs all variants and grades an answer. Fails as [`unanswered`] does, and if the answer does not fit the questions.
+pub(super) fn answered(
+    asked: &Asked,
+    answer: &[String],
+    is_wanted: &dyn Fn() -> bool,
+) -> Result<String, Box<dyn Error>> {
     let (story, seed) = asked.story()?;
-    let answer = story.lesson.read(&answer.join(",")).map_err(|(problem, help)| format!("{problem}; {help}"))?;
-    let variants = story.model.variants();
-    let compared = compare_in_turn(&*story.model, variants, seed, is_wanted).map_err(|error| error.to_string())?;
-    Ok(marked(asked, &story, answer, compared))
-}
-
-fn marked(asked: &Asked, story: &StoryFile, answer: Vec<String>, compared: Comparison) -> Answered {
-    let judged = grade(&story.lesson, &answer, &compared.claims);
-    let questions = &story.lesson.questions;
-    let (digest, given) = (compared.digest(), answer.join(","));
-    let who = asked.student.as_ref().map_or(format!("--seed {}", compared.seed), |id| format!("--student {id}"));
-    let file = asked.student.as_ref().map(|id| HandedIn::new(story, id, compared.seed, answer, digest));
-    let about = |question: &crate::stories::question::Question| {
-        question.number().map(|(claim, variant, _)| (claim.to_owned(), variant.to_owned()))
-    };
-    Answered {
-        name: story.name.clone(),
-        seed: compared.seed.to_string(),
-        score: score(&judged),
-        judged,
-        reasons: questions
-            .iter()
-            .map(|question| question.choices.iter().map(|choice| choice.because.clone()).collect())
-            .collect(),
-        asked_about: questions.iter().map(about).collect(),
-        variants: compared.runs.iter().map(|run| Shown::of(story, run)).collect(),
-        until_us: until_us(&compared),
-        assumptions: story.model.assumptions(),
-        modelled: story.model.modelled(),
-        moral: paragraphs(&story.lesson.moral),
-        film: story.lesson.film.clone(),
-        digest,
-        command: format!("cargo classroom lesson {} {who} --answer {given}", story.name),
-        file: file.map(|file| File { name: file.file_name(), text: file.text() }),
-        target: target(),
-        claims: compared.claims,
-    }
+    let answer = story.lesson.read(&answer.join(","))?;
+    let compared = compare_in_turn(&*story.model, story.model.variants(), seed, is_wanted)?;
+    let review = Review::new(&story, &compared, Some(&answer));
+    let who = asked.student.as_ref().map_or(format!("--seed {seed}"), |id| format!("--student {id}"));
+    let command = format!("cargo classroom lesson {} {who} --answer {}", story.name, answer.join(","));
+    let file = asked.student.as_ref().map(|id| HandedIn::new(&story, id, seed, answer, review.digest));
+    let file = file.map(|file| json!({"name": file.file_name(), "text": file.text()}));
+    let view = Merged { view: review, more: Runs::new(&story, &compared) };
+    Ok(reply("answered", seed, view, json!({"command": command, "file": file})))
 }
 
 #[cfg(test)]

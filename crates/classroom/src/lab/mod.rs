@@ -5,17 +5,18 @@
 //! tab.
 //!
 //! * [`setting`]: what the page requests to run, and the limits of that.
-//! * [`fork`]: where two runs part.
-//! * [`lesson`]: a lesson before an answer, and after it. [`case`](mod@case): a case as far as it is solved.
+//! * `fork`: where two runs part.
+//! * [`lesson`]: a lesson before an answer, and after it. `case`: a case as far as it is solved.
 //! * `serve` (feature `cli`): the server. `engine.rs` is the program for WebAssembly, `page/` is the page.
 
-pub mod case;
-pub mod fork;
+mod case;
+mod fork;
 pub mod lesson;
 #[cfg(feature = "cli")]
 pub mod serve;
 pub mod setting;
 
+use crate::report::case::Steps;
 use fork::Parting;
 use schism::fault::effect::Scene;
 use schism::fault::kinds::{Entry, FaultKind};
@@ -28,8 +29,9 @@ use schism::run::{Comparison, Options, Outcome, compare_while};
 use schism::scenario::{self, Scenario, Site, materialise};
 use schism::trace::HostId;
 use serde::{Deserialize, Serialize};
-use setting::Setting;
+use setting::{Seed, Setting};
 use std::collections::BTreeSet;
+use std::error::Error;
 
 /// The questions that the engine answers.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -70,21 +72,20 @@ pub enum Question {
     },
     /// A case, as far as it is solved.
     Case {
-        /// Which one, what was asked for, and what was decided.
+        /// The case's name.
+        case: String,
+        /// The seed of its run.
+        seed: Option<Seed>,
+        /// The inquiries and the decisions so far.
         #[serde(flatten)]
-        run: case::Asked,
+        steps: Steps,
     },
 }
 
 impl Question {
     /// Whether something must run for an answer.
     pub fn is_run(&self) -> bool {
-        match self {
-            Question::Catalogue | Question::Plan { .. } => false,
-            Question::Run { .. } => true,
-            Question::Lessons => false,
-            Question::Lesson { .. } | Question::Answer { .. } | Question::Case { .. } => true,
-        }
+        !matches!(self, Question::Catalogue | Question::Plan { .. } | Question::Lessons)
     }
 }
 
@@ -169,14 +170,14 @@ pub fn answer(question: &str) -> String {
 ///
 /// # Errors
 /// If it is not understood, in words for people.
-pub fn asked(question: &str) -> Result<Question, String> {
+pub(crate) fn asked(question: &str) -> Result<Question, String> {
     serde_json::from_str(question).map_err(|error| format!("the question is not understood: {error}"))
 }
 
 /// As [`answer`], as long as `is_wanted` says so: a run calls it before each of its steps, and ends in a refusal if
 /// not.
 pub fn answer_while(question: &Question, is_wanted: &dyn Fn() -> bool) -> String {
-    reply(question, is_wanted).unwrap_or_else(|message| refusal(&message))
+    reply(question, is_wanted).unwrap_or_else(|error| refusal(&error.to_string()))
 }
 
 /// The answer to a question that cannot be answered.
@@ -184,15 +185,15 @@ pub fn refusal(message: &str) -> String {
     json::line("refused", Refused { message })
 }
 
-fn reply(question: &Question, is_wanted: &dyn Fn() -> bool) -> Result<String, String> {
+fn reply(question: &Question, is_wanted: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
     match question {
         Question::Catalogue => Ok(json::line("catalogue", catalogue())),
         Question::Plan { setting } => Ok(json::line("plan", plan(&setting.scenario()?, setting.seed()?))),
-        Question::Run { setting, systems, fork_of } => ran(setting, systems, fork_of.as_ref(), is_wanted),
-        Question::Lessons => Ok(json::line("lessons", lesson::list())),
-        Question::Lesson { run } => Ok(json::line("lesson", lesson::unanswered(run, is_wanted)?)),
-        Question::Case { run } => case::progress(run),
-        Question::Answer { run, answer } => Ok(json::line("answered", lesson::answered(run, answer, is_wanted)?)),
+        Question::Run { setting, systems, fork_of } => Ok(ran(setting, systems, fork_of.as_ref(), is_wanted)?),
+        Question::Lessons => Ok(lesson::list()),
+        Question::Lesson { run } => lesson::unanswered(run, is_wanted),
+        Question::Case { case, seed, steps } => case::progress(case, seed.as_ref(), steps),
+        Question::Answer { run, answer } => lesson::answered(run, answer, is_wanted),
     }
 }
 

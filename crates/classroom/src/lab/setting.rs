@@ -92,7 +92,7 @@ impl Seed {
     ///
     /// # Errors
     /// If the text is none.
-    pub fn number(&self) -> Result<u64, String> {
+    pub(crate) fn number(&self) -> Result<u64, String> {
         match self {
             Seed::Number(seed) => Ok(*seed),
             Seed::Text(text) => parse_seed(text).map_err(|error| error.to_string()),
@@ -105,7 +105,7 @@ impl Setting {
     ///
     /// # Errors
     /// If it is none.
-    pub fn seed(&self) -> Result<u64, String> {
+    pub(crate) fn seed(&self) -> Result<u64, String> {
         self.seed.number()
     }
 
@@ -123,7 +123,7 @@ impl Setting {
     ///
     /// # Errors
     /// If there is no such scenario, it makes no sense, or it is too large, in words for people.
-    pub fn scenario(&self) -> Result<Scenario, String> {
+    pub(crate) fn scenario(&self) -> Result<Scenario, String> {
         let scenario = match (&self.scenario, &self.toml) {
             // By name only: a path here would let a browser read this machine's files.
             (Some(name), None) => scenario::find(name).ok_or_else(|| {
@@ -224,7 +224,7 @@ fn bounded(scenario: &Scenario) -> Result<(), String> {
 ///
 /// # Errors
 /// If there are none, too many, or one that does not exist.
-pub fn systems(names: &[String]) -> Result<Vec<System>, String> {
+pub(crate) fn systems(names: &[String]) -> Result<Vec<System>, String> {
     if names.is_empty() {
         return Err("choose at least one system".into());
     }

@@ -70,7 +70,7 @@ impl HandedIn {
 ///
 /// # Errors
 /// If it cannot, with what is allowed.
-pub fn student(text: &str) -> Result<String, String> {
+pub(crate) fn student(text: &str) -> Result<String, String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let is_fine = (1..=64).contains(&text.len()) && text.chars().all(is_plain) && !text.starts_with(['.', '-']);
     let allowed =

@@ -3,14 +3,11 @@
 //! As the page of runs ([`schism::report::page`]): no server, no request, a policy that allows its own script and style by
 //! their hashes and nothing else; a function of the runs alone.
 
-use super::details;
-use super::drawn::Chart;
-use crate::stories::claim::Claim;
-use crate::stories::{Comparison, StoryFile, StoryRun};
-use schism::report::lives::Lives;
+use super::lesson::Runs;
+use super::text::{details, paragraphs};
+use crate::stories::{Comparison, StoryFile};
 use schism::report::page::data::packed_text;
 use schism_viewer::page::{MODULES, WATERFALL_CSS, classic, escaped, policy_of};
-use serde::Serialize;
 
 const HTML: &str = include_str!("story.html");
 const CSS: [&str; 3] = [include_str!("story.css"), WATERFALL_CSS, include_str!("drawn.css")];
@@ -19,50 +16,13 @@ const SHARED: [&str; 3] = ["decode.mjs", "elements.mjs", "waterfall.mjs"];
 /// Its own modules, each after those that it imports.
 const OWN: [&str; 3] = [include_str!("bars.mjs"), include_str!("life.mjs"), include_str!("story.mjs")];
 
-/// A variant's run, for a page.
-#[derive(Debug, Serialize)]
-pub struct Shown {
-    name: &'static str,
-    what: String,
-    naive: bool,
-    evidence: Vec<Chart>,
-    lives: Lives,
-}
-
-impl Shown {
-    /// The run of a variant.
-    ///
-    /// # Panics
-    /// If the story has no such variant.
-    pub fn of(story: &StoryFile, run: &StoryRun) -> Shown {
-        let variant = story.model.variant(run.setup.variant).expect("it was run");
-        let evidence = run.observed.evidence.iter().map(Chart::of).collect();
-        let lives = Lives::of(&run.observed.lives);
-        Shown { name: variant.name, what: story.model.what(variant), naive: variant.naive, evidence, lives }
-    }
-}
-
-/// When the longest of some runs ends, in simulated microseconds.
-pub fn until_us(compared: &Comparison) -> u64 {
-    let seconds = compared.runs.iter().map(|run| run.observed.simulated_s).fold(0.0, f64::max);
-    (seconds * 1e6) as u64
-}
-
-#[derive(Serialize)]
-struct Data<'a> {
-    claims: &'a [Claim],
-    variants: Vec<Shown>,
-    until_us: u64,
-}
-
 /// The page of a story's comparison; `command` shows it again.
 ///
 /// # Panics
 /// Never: what was measured is plain data.
 pub fn page(story: &StoryFile, compared: &Comparison, command: &str) -> String {
-    let variants = compared.runs.iter().map(|run| Shown::of(story, run)).collect();
-    let data = Data { claims: &compared.claims, variants, until_us: until_us(compared) };
-    let data = packed_text(&serde_json::to_string(&data).expect("what was measured is plain data"));
+    let data =
+        packed_text(&serde_json::to_string(&Runs::new(story, compared)).expect("what was measured is plain data"));
     let shared = MODULES.iter().filter(|(name, _)| SHARED.contains(name)).map(|(_, module)| *module);
     let script = format!("\"use strict\";\n{}", shared.chain(OWN).map(classic).collect::<String>());
     let style = CSS.concat();
@@ -85,7 +45,7 @@ fn escaped_lines(text: &str) -> String {
 fn strip(story: &StoryFile, compared: &Comparison, command: &str) -> String {
     let hold = compared.claims.iter().filter(|claim| claim.holds).count();
     let tone = if compared.holds() { "verdict" } else { "verdict bad" };
-    let setting = story.lesson.setting.split("\n\n").map(|text| format!("<p>{}</p>", escaped(&one_line(text))));
+    let setting = paragraphs(&story.lesson.setting).into_iter().map(|text| format!("<p>{}</p>", escaped(&text)));
     format!(
         "<h1>{}</h1><p class=\"{tone}\">{hold} of {} claims hold</p>\
          <p class=\"faint\">{}, seed {}, digest {}. Made by <code>{}</code></p>\
@@ -98,10 +58,6 @@ fn strip(story: &StoryFile, compared: &Comparison, command: &str) -> String {
         escaped(command),
         setting.collect::<String>(),
     )
-}
-
-fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! run: a fact that measures nothing may hold no digit, which a test checks. A wrong cause is one that the first evidence
 //! allows: it names the run of another story in which the same symptom shows, and which evidence rules it out.
 
+use super::claim::quantity;
 use super::compare::run_setup;
 use super::file::find;
 use super::model::{Complaint, Model};
@@ -156,6 +157,14 @@ fn read(name: &str, text: &str) -> Case {
     let case: Case = toml::from_str(text).unwrap_or_else(|error| panic!("cases/{name}.toml: {error}"));
     assert_eq!(case.name, name, "a case has the name of its file");
     case
+}
+
+impl Known {
+    /// The text with the value filled in.
+    pub fn sentence(&self) -> String {
+        let value = self.value.map_or(String::new(), |(value, unit)| quantity(value, unit));
+        self.text.replace("{}", value.trim_end())
+    }
 }
 
 impl Opened {

@@ -165,10 +165,9 @@ impl Model for DnsFailover {
         vec![("around_s", AROUND_S)]
     }
 
-    fn predict(&self) -> Vec<Prediction> {
+    fn claim(&self, claims: &mut Predictions) {
         let (old_s, half_s) = (self.old_s(), self.old_s() / 2.0);
         let clients = f64::from(self.clients);
-        let mut predictions = Vec::new();
         let none = Within(1.0);
         let share = |share: f64| (100.0 * share, "%");
         // 15 %, or what chance leaves room for among so many clients: 3.3 standard errors.

@@ -26,7 +26,6 @@ use std::time::Duration;
 
 const ONE: &str = "http-1";
 const TWO: &str = "http-2";
-const THREE: &str = "http-3";
 
 const PAGE: &str = "time of the page";
 const PACKETS: &str = "packets of its answers";

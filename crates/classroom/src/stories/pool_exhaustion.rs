@@ -4,8 +4,8 @@
 //! connection for W seconds keeps lambda W of them busy. When one kind slows down, the sum exceeds N; the pool then
 //! hands out N / (mean hold) connections a second, to the call that has waited longest, slow or fast.
 
-use super::claim::Measurement;
 use super::claim::Tolerance::{Share, Within};
+use super::claim::{Measurement, Predictions};
 use super::evidence::{Table, percentile, seconds};
 use super::http::{Connection, Reply, serve};
 use super::kit;
@@ -107,11 +107,10 @@ impl Model for PoolExhaustion {
         vec![("from_s", from_s), ("until_s", until_s)]
     }
 
-    fn predict(&self) -> Vec<Prediction> {
+    fn claim(&self, claims: &mut Predictions) {
         let share = Share(0.15);
         let each = self.each_per_s();
         let (fast_s, slow_s) = (self.hold_s(self.work_s), self.hold_s(self.slow_work_s));
-        let mut predictions = Vec::new();
         for (variant, connections) in [(ONE_POOL, self.connections), (BIGGER, self.bigger_connections)] {
             let (served, held_s) = self.shared(connections);
             let answered = (100.0 * served / each, "%");

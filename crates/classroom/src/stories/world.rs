@@ -108,7 +108,7 @@ pub fn period_ns((from_s, until_s): (f64, f64)) -> Range<u64> {
 
 /// The number of instants that fall into a period, which is in seconds.
 pub fn count_in(instants_ns: &[u64], period_s: (f64, f64)) -> usize {
-    instants_ns.iter().filter(|at_ns| period_ns(period_s).contains(at_ns)).count()
+    instants_ns.iter().filter(|at_ns| period_ns(period_s).contains(*at_ns)).count()
 }
 
 /// The output of a future, or `None` if it takes longer than `timeout_s`.
