@@ -5,13 +5,13 @@
 //! * [`lab`]: the playground's engine, one JSON interface.
 //! * [`report`]: a lesson's predictions beside its measurements.
 //! * [`stories`]: the lessons and cases.
-//! * [`tcp`]: TCP with its states and time-outs, over datagrams.
+//! * `tcp`: TCP with its states and time-outs, over datagrams.
 
 #[cfg(feature = "cli")]
-pub mod class;
+mod class;
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod lab;
 pub mod report;
 pub mod stories;
-pub mod tcp;
+mod tcp;

@@ -13,7 +13,7 @@ mod case;
 mod fork;
 pub mod lesson;
 #[cfg(feature = "cli")]
-pub mod serve;
+pub(crate) mod serve;
 pub mod setting;
 
 use crate::report::case::Steps;

@@ -152,13 +152,8 @@ impl Model for CentralOrPeer {
         let (servers, clients) = (f64::from(self.servers), f64::from(self.clients));
         for (variant, balancers) in [(ONE, 1), (TWO, 2)] {
             let way = (4.0 * round_trip_ms, "ms");
-            claims.add(
-                WAY,
-                variant,
-                way,
-                share,
-                "a connection and a round trip, to the balancer and again to the server",
-            );
+            let because = "a connection and a round trip, to the balancer and again to the server";
+            claims.add(WAY, variant, way, share, because);
             let (first_per_s, all_per_s) = self.met_per_s();
             let again_s = (self.noticed_s() - self.timeout_s).max(0.0);
             let met = first_per_s * self.noticed_s() + (all_per_s - first_per_s) * again_s;
@@ -237,10 +232,10 @@ impl Scene {
 
     async fn server(self: Rc<Self>, host: Host) {
         let (queue, work_ns) = (Queue::default(), ns(1.0 / self.p.served_per_s));
-        serve(
-            host,
-            async move |host, path| if path == WORK { spent(queue.work(host, work_ns).await) } else { Reply::ok() },
-        )
+        serve(host, async move |host, path| match path.as_str() {
+            WORK => spent(queue.work(host, work_ns).await),
+            _ => Reply::ok(),
+        })
         .await;
     }
 

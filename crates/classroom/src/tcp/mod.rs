@@ -204,11 +204,6 @@ impl Stream {
         self.tcp.shared.stack.borrow().client_port(self.id)
     }
 
-    /// Its state.
-    pub fn state(&self) -> State {
-        self.tcp.shared.stack.borrow().state(self.id)
-    }
-
     async fn until<T>(&self, mut ask: impl FnMut(&mut Stack, u64) -> Option<T>) -> T {
         loop {
             let changed = self.changed.notified();
@@ -248,19 +243,9 @@ impl Stream {
         Ok(())
     }
 
-    /// Sends nothing more (a FIN follows what was written), and may still read.
-    pub fn close(&self) {
-        self.tcp.with(|stack, now_ns| stack.close(now_ns, self.id));
-    }
-
     /// Throws the connection away: the other end is sent a reset.
     pub fn abort(&self) {
         self.tcp.with(|stack, now_ns| stack.abort(now_ns, self.id));
-    }
-
-    /// Waits until the connection is in this state.
-    pub async fn reaches(&self, state: State) {
-        self.until(|stack, _| (stack.state(self.id) == state).then_some(())).await;
     }
 }
 

@@ -57,10 +57,4 @@ pub struct Counts {
     pub syn_queue_full: u64,
     /// SYNs, and ACKs of a SYN ACK, that found the queue of open connections full.
     pub accept_queue_full: u64,
-    /// Connections for which there was no port.
-    pub no_port: u64,
-    /// Segments sent.
-    pub sent: u64,
-    /// Segments received.
-    pub received: u64,
 }

@@ -108,7 +108,6 @@ impl Stack {
     /// If no port is free.
     pub fn connect(&mut self, now_ns: u64, remote: Endpoint) -> Result<Id, Failure> {
         let Some(port) = self.free_port(remote) else {
-            self.counts.no_port += 1;
             return Err(Failure::NoPort);
         };
         let (id, seed) = self.next();
@@ -164,7 +163,6 @@ impl Stack {
     /// Takes a packet.
     pub fn receive(&mut self, now_ns: u64, packet: &[u8]) {
         let Some(segment) = Segment::read(packet) else { return };
-        self.counts.received += 1;
         let pair = (segment.to.1, segment.from);
         if let Some(id) = self.pairs.get(&pair).copied() {
             // As Linux does with time stamps (RFC 6191): what is remembered of the old connection makes way.
@@ -242,7 +240,6 @@ impl Stack {
     }
 
     fn send_packet(&mut self, to: Ipv4Addr, packet: Vec<u8>) {
-        self.counts.sent += 1;
         self.outgoing.push((to, packet));
     }
 
@@ -368,6 +365,7 @@ impl Stack {
     }
 
     /// The state of a connection.
+    #[cfg(test)]
     pub fn state(&self, id: Id) -> State {
         self.connections.get(&id).map_or(State::Closed, |connection| connection.state)
     }
