@@ -77,9 +77,9 @@ pub async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Reply + '
     }
 }
 
-/// The first `N` numbers in a path or a body, in which they are separated by `/`. Those that are missing are 0.
+/// The first `N` numbers in a path or a body, in which they are separated by `/` or a space. Those that are missing are 0.
 pub fn numbers<const N: usize>(text: &str) -> [u64; N] {
-    let mut numbers = text.split('/').filter_map(|part| part.parse().ok());
+    let mut numbers = text.split(['/', ' ']).filter_map(|part| part.parse().ok());
     std::array::from_fn(|_| numbers.next().unwrap_or_default())
 }
 

@@ -146,7 +146,7 @@ impl Scene {
                 ticket.begin(now_ns + waited_ns + worked_ns, Part::Transfer, "its bytes go onto the wire");
             }
             sleep_until(host, now_ns + waited_ns + worked_ns + sent_ns).await;
-            Reply { body: format!("{waited_ns}/{worked_ns}/{sent_ns}").into(), ..Reply::ok() }
+            Reply { body: format!("{waited_ns} {worked_ns} {sent_ns}").into(), ..Reply::ok() }
         })
         .await;
     }
