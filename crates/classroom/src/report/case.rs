@@ -1,6 +1,5 @@
 //! A case as far as it is solved. The serialised form is what the playground's script reads.
 
-use super::lesson::OpenQuestion;
 use super::text::{lettered, paragraphs, verdict};
 use crate::stories::case::{Case, Opened};
 use crate::stories::model::Complaint;
@@ -80,7 +79,7 @@ pub struct CaseView<'a> {
     causes: Vec<&'a str>,
     cause: Option<Verdict<'a>>,
     /// The possible cures, once a cause was named.
-    cure: Option<OpenQuestion<'a>>,
+    cure: Option<Cures<'a>>,
     outcome: Option<Outcome<'a>>,
 }
 
@@ -89,6 +88,12 @@ struct InquiryView<'a> {
     ask: &'a str,
     minutes: u32,
     finds: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Cures<'a> {
+    ask: &'a str,
+    choices: Vec<&'a str>,
 }
 
 /// A graded choice.
@@ -169,7 +174,8 @@ impl<'a> CaseView<'a> {
     pub fn name_cause(&mut self, index: usize) {
         let causes = &self.case.causes;
         self.cause = Some(Verdict::new(index, causes.iter().map(|cause| cause.right), &causes[index].because));
-        self.cure = Some(OpenQuestion::new(&self.case.cure));
+        let choices = self.case.cure.choices.iter().map(|choice| choice.text.as_str()).collect();
+        self.cure = Some(Cures { ask: &self.case.cure.ask, choices });
     }
 
     /// Runs and grades the cure with this index.

@@ -27,16 +27,15 @@ pub struct Prompt<'a> {
 /// A question without its solution.
 #[derive(Debug, Serialize)]
 pub struct OpenQuestion<'a> {
-    /// The text of the question.
-    pub ask: &'a str,
+    ask: &'a str,
     /// The unit of the number that is asked for; empty for a choice.
     unit: &'static str,
     /// The texts of the choices; none if a number is asked for.
-    pub choices: Vec<&'a str>,
+    choices: Vec<&'a str>,
 }
 
 impl OpenQuestion<'_> {
-    pub(super) fn new(question: &Question) -> OpenQuestion<'_> {
+    fn new(question: &Question) -> OpenQuestion<'_> {
         let choices = question.choices.iter().map(|choice| choice.text.as_str()).collect();
         OpenQuestion { ask: &question.ask, unit: question.unit(), choices }
     }
