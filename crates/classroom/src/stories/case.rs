@@ -5,6 +5,7 @@
 //! run: a fact that measures nothing may hold no digit, which a test checks. A wrong cause is one that the first evidence
 //! allows: it names the run of another story in which the same symptom shows, and which evidence rules it out.
 
+use super::claim::quantity;
 use super::compare::run_setup;
 use super::file::find;
 use super::model::{Complaint, Model};
@@ -18,11 +19,11 @@ use schism::trace::digest::Digest;
 use serde::Deserialize;
 use std::sync::Arc;
 
-/// The files of `sims/cases/`, by name.
+/// The files of `cases/`, by name.
 const CASES: &[(&str, &str)] = &[
-    ("service-is-slow", include_str!("../../../../sims/cases/service-is-slow.toml")),
-    ("dns-is-slow", include_str!("../../../../sims/cases/dns-is-slow.toml")),
-    ("sites-are-cut-apart", include_str!("../../../../sims/cases/sites-are-cut-apart.toml")),
+    ("service-is-slow", include_str!("../../cases/service-is-slow.toml")),
+    ("dns-is-slow", include_str!("../../cases/dns-is-slow.toml")),
+    ("sites-are-cut-apart", include_str!("../../cases/sites-are-cut-apart.toml")),
 ];
 
 /// A case as its file has it.
@@ -153,9 +154,17 @@ pub fn names() -> Vec<&'static str> {
 }
 
 fn read(name: &str, text: &str) -> Case {
-    let case: Case = toml::from_str(text).unwrap_or_else(|error| panic!("sims/cases/{name}.toml: {error}"));
+    let case: Case = toml::from_str(text).unwrap_or_else(|error| panic!("cases/{name}.toml: {error}"));
     assert_eq!(case.name, name, "a case has the name of its file");
     case
+}
+
+impl Known {
+    /// The text with the value filled in.
+    pub fn sentence(&self) -> String {
+        let value = self.value.map_or(String::new(), |(value, unit)| quantity(value, unit));
+        self.text.replace("{}", value.trim_end())
+    }
 }
 
 impl Opened {
@@ -185,9 +194,9 @@ impl Case {
     /// If nothing was asked for.
     pub fn may_name_a_cause(&self, asked: &[usize]) -> Result<(), Complaint> {
         if asked.is_empty() {
-            return Err((
-                "you have asked for nothing yet".into(),
-                "ask for evidence first, then name the cause".into(),
+            return Err(Complaint::new(
+                "you have asked for nothing yet",
+                "ask for evidence first, then name the cause",
             ));
         }
         Ok(())
@@ -252,7 +261,7 @@ impl Case {
         for number in asked {
             let inquiry = number.checked_sub(1).and_then(|index| self.inquiries.get(index));
             let none = || {
-                (
+                Complaint::new(
                     format!("there is nothing to ask for under {number}"),
                     format!("allowed: 1 to {}", self.inquiries.len()),
                 )
@@ -261,7 +270,7 @@ impl Case {
         }
         if minutes > self.minutes {
             let help = format!("leave something out: there are {}", self.minutes);
-            return Err((format!("asking for all that takes {minutes} minutes"), help));
+            return Err(Complaint::new(format!("asking for all that takes {minutes} minutes"), help));
         }
         Ok(minutes)
     }
@@ -271,7 +280,7 @@ impl Case {
 fn played(story: &str, play: &Play) -> Arc<dyn Model> {
     let file =
         find(story).unwrap_or_else(|| panic!("there is no story `{story}`; {}", allowed(story, super::list::names())));
-    file.model.with(&play.parameters).unwrap_or_else(|(problem, help)| panic!("{story}: {problem}; {help}"))
+    file.model.with(&play.parameters).unwrap_or_else(|complaint| panic!("{story}: {complaint}"))
 }
 
 #[cfg(test)]
@@ -357,6 +366,6 @@ mod tests {
             assert!(case.minutes_for(&[0]).is_err() && case.minutes_for(&[99]).is_err());
         }
         assert_eq!(chosen(" B", 2), Ok(1));
-        assert!(chosen("c", 2).unwrap_err().1.contains("a, b"));
+        assert!(chosen("c", 2).unwrap_err().help.contains("a, b"));
     }
 }
