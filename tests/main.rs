@@ -1,6 +1,10 @@
 //! All integration tests, one binary: openraft is monomorphised once.
 
-#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "the services under test are ordinary tokio code")]
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "the services under test are ordinary tokio code"
+)]
 
 #[cfg(not(tokio_unstable))]
 compile_error!(

@@ -89,7 +89,7 @@ impl Ran {
             on_files: folder::found().threads,
             ..Ran::default()
         };
-        let Trial { failed, at_ns, simulated_ms, explicit, .. } = Trial::of(run);
+        let Trial { failed, at_ns, simulated_ms, explicit, .. } = Trial::from(run);
         Ran { failed, at_ns, simulated_ms, explicit: explicit.map(|explicit| explicit.to_toml()), ..ran }
     }
 

@@ -146,7 +146,11 @@ fn dead_files(tree: &Tree) -> Vec<String> {
     let declares = |parent: &str, name: &str| {
         let code = tree.get(parent)?;
         let line = |line: &str| {
-            let line = line.trim().trim_start_matches("pub ").trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ");
+            let line = line
+                .trim()
+                .trim_start_matches("pub ")
+                .trim_start_matches("pub(crate) ")
+                .trim_start_matches("pub(super) ");
             line.strip_prefix("mod ")
                 .is_some_and(|rest| rest.starts_with(name) && rest[name.len()..].starts_with([';', ' ']))
         };

@@ -51,7 +51,7 @@ impl Steps {
         let asked = self.asked.iter().map(usize::to_string).reduce(|list, number| format!("{list},{number}"));
         let options = [("ask", &asked), ("cause", &self.cause), ("cure", &self.cure)];
         let given = options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
-        format!("cargo classroom lesson {case} --seed {seed}{}", given.collect::<String>())
+        format!("{} lesson {case} --seed {seed}{}", schism_viewer::Program::CLASSROOM, given.collect::<String>())
     }
 }
 

@@ -2,13 +2,13 @@
 
 use super::search::with_explicit;
 use super::*;
-use crate::fault::chaos::{Chaos, MessageFault, MessageFaultKind, Place};
-use crate::fault::kinds::{Kill, MajoritiesRing, Messages, OneWay, Partition};
-use crate::fault::model::{Fault, FaultKind, Target};
-use crate::kv::{Key, Op};
-use crate::scenario::{Between, Explicit, Recorded, ScriptedOp, Site, load, materialise};
-use crate::trace::digest::Digest;
-use crate::trace::{HostId, MessageKind};
+use crate::{Between, Explicit, Recorded, ScriptedOp, Site, materialise};
+use schism_sim::fault::chaos::{Chaos, MessageFault, MessageFaultKind, Place};
+use schism_sim::fault::kinds::{Kill, MajoritiesRing, Messages, OneWay, Partition};
+use schism_sim::fault::model::{Fault, FaultKind, Target};
+use schism_trace::digest::Digest;
+use schism_trace::kv::{Key, Op};
+use schism_trace::{HostId, MessageKind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 mod path;
@@ -36,7 +36,7 @@ const LIMITS: Limits = Limits { jobs: 1, simulated_ms: u64::MAX };
 
 /// A minute of chaos in explicit form, with a small script, and an act on every tenth message of a link.
 fn recorded(seed: u64) -> Scenario {
-    let mut scenario = load("chaos").unwrap();
+    let mut scenario = Scenario::parse("chaos", include_str!("../../../../sims/chaos.toml")).unwrap();
     scenario.workload.operations = 200;
     let made = materialise(&scenario, seed);
     let message_fault = |n: u64| {

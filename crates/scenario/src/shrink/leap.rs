@@ -8,9 +8,9 @@
 use super::hosts::without_idle_clients;
 use super::plain::{truthful, without_jitter, without_message_faults};
 use super::search::{explicit, with_explicit};
-use crate::fault::model::Fault;
-use crate::rng;
-use crate::scenario::Scenario;
+use crate::Scenario;
+use schism_sim::fault::model::Fault;
+use schism_trace::rng;
 
 /// How many scenarios are drawn of each size.
 const DRAWS: u64 = 24;

@@ -2,8 +2,8 @@
 
 use super::plain::truthful;
 use super::search::{explicit, with_explicit};
-use crate::fault::model::Fault;
-use crate::scenario::Scenario;
+use crate::Scenario;
+use schism_sim::fault::model::Fault;
 
 /// Ends the run's activity at `until_ms`: later faults and operations are left out, longer faults end then.
 pub(super) fn cut(base: &Scenario, until_ms: u64) -> Option<Scenario> {

@@ -1,10 +1,10 @@
 //! Reductions that leave out whole parts: what the explicit form replaces, message faults, faults, operations, keys.
 
 use super::search::{explicit, with_explicit};
-use crate::fault::kind::Family;
-use crate::fault::model::Chaos;
-use crate::kv::{Key, Op};
-use crate::scenario::{Scenario, Workload};
+use crate::{Scenario, Workload};
+use schism_sim::fault::kind::Family;
+use schism_sim::fault::model::Chaos;
+use schism_trace::kv::{Key, Op};
 use std::collections::BTreeSet;
 
 /// The scenario without what the explicit form replaces and no run looks at: generators, hand-written faults,

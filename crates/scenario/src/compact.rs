@@ -9,10 +9,10 @@
 //! links the n-th is `"operation.attempt"`.
 
 use super::ScriptedOp;
-use crate::fault::chaos::{MessageFault, MessageFaultKind, Place};
-use crate::fault::topology::Topology;
-use crate::kv::{Key, Op};
-use crate::trace::{AttemptId, HostId, MessageKind};
+use schism_sim::fault::chaos::{MessageFault, MessageFaultKind, Place};
+use schism_sim::fault::topology::Topology;
+use schism_trace::kv::{Key, Op};
+use schism_trace::{AttemptId, HostId, MessageKind};
 use std::fmt::Write;
 use strum::VariantArray;
 use toml::de::{DeInteger, DeValue};

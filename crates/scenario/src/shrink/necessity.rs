@@ -2,7 +2,7 @@
 
 use super::search::{Search, explicit};
 use super::{Necessity, plain};
-use crate::fault::words;
+use schism_sim::fault::words;
 
 /// More message faults than this share one row: a table of hundreds explains nothing.
 const MESSAGE_FAULTS: usize = 24;

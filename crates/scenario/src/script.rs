@@ -1,10 +1,10 @@
 //! Generates the client script from a workload and a seed.
 
 use super::{ScriptedOp, Workload};
-use crate::kv::{Key, Op};
-use crate::rng;
 use rand::Rng;
 use rand::seq::SliceRandom;
+use schism_trace::kv::{Key, Op};
+use schism_trace::rng;
 use std::collections::BTreeMap;
 
 /// The open-loop script of some clients until `until_ms`; `client_sites` has the site of each.
@@ -85,7 +85,7 @@ fn operation(workload: &Workload, key: Key, value: u64, draw: u64) -> Op {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::transaction::Consistency;
+    use schism_check::history::transaction::Consistency;
     use std::collections::BTreeSet;
 
     const WORKLOAD: Workload = Workload {

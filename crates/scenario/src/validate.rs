@@ -2,11 +2,11 @@
 
 use super::suggest::allowed;
 use super::{Expectation, Explicit, Scenario, Site, Swarm, bounds};
-use crate::fault::generate::Nemesis;
-use crate::fault::model::Fault;
-use crate::fault::timeline::flaps;
-use crate::fault::topology::Topology;
-use crate::fault::validate::{ScheduleError, message_chaos, validate as validate_faults};
+use schism_sim::fault::generate::Nemesis;
+use schism_sim::fault::model::Fault;
+use schism_sim::fault::timeline::flaps;
+use schism_sim::fault::topology::Topology;
+use schism_sim::fault::validate::{ScheduleError, message_chaos, validate as validate_faults};
 use std::collections::BTreeSet;
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! Delta debugging: leaves out as many items of a list as possible, large parts first.
 
 use super::search::Search;
-use crate::scenario::Scenario;
+use crate::Scenario;
 
 /// Leaves out items of the best scenario, in parts that are halved down to `finest` items; with `finest` 1
 /// none of the remaining items can be left out alone. `items` returns how many there are; `without` leaves out

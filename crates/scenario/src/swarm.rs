@@ -6,11 +6,11 @@
 //! Testing, ISSTA 2012). Lengths come from the time-outs of the system under test: below, around and far above each.
 
 use super::{Scenario, Site};
-use crate::fault::draw::Draw;
-use crate::fault::generate::Nemesis;
-use crate::fault::kind::Drawn;
-use crate::fault::model::{Chaos, FaultKind};
-use crate::fault::ranges::Ranges;
+use schism_sim::fault::draw::Draw;
+use schism_sim::fault::generate::Nemesis;
+use schism_sim::fault::kind::Drawn;
+use schism_sim::fault::model::{Chaos, FaultKind};
+use schism_sim::fault::ranges::Ranges;
 use serde::{Deserialize, Serialize};
 
 /// What a seed may draw, and the bounds of it. Ranges are `[least, most]`, both included.
@@ -229,14 +229,17 @@ fn around([least, most]: [u64; 2], draw: &mut Draw) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::validate::validate;
-    use crate::scenario::load;
-    use crate::scenario::materialise;
+    use crate::materialise;
+    use schism_sim::fault::validate::validate;
     use std::collections::BTreeSet;
+
+    fn swarm_scenario() -> Scenario {
+        Scenario::parse("swarm", include_str!("../../../sims/swarm.toml")).unwrap()
+    }
 
     #[test]
     fn every_seed_draws_a_scenario_that_could_have_been_written() {
-        let swarm = load("swarm").unwrap();
+        let swarm = swarm_scenario();
         let mut shapes = BTreeSet::new();
         for seed in 0..300 {
             let drawn = swarm.drawn(seed);
@@ -252,14 +255,14 @@ mod tests {
             assert!(kinds.clone().any(|kind| !needs_more.contains(&&**kind)), "{kinds:?} may concern no service");
         }
         assert!((3..=7).all(|nodes| (1..=3).all(|sites| shapes.contains(&(nodes, sites)))), "{shapes:?}");
-        let plain = load("every-fault").unwrap();
+        let plain = Scenario::parse("every-fault", include_str!("../../../sims/every-fault.toml")).unwrap();
         assert_eq!(plain.drawn(5), plain, "a scenario without a swarm stays as it is");
     }
 
     /// The cause of most bugs that one nemesis missed: no stall outlasted an election time-out.
     #[test]
     fn lengths_reach_below_around_and_far_above_every_threshold() {
-        let swarm = load("swarm").unwrap();
+        let swarm = swarm_scenario();
         type Magnitude = fn(&Nemesis) -> u64;
         let magnitudes: [(&str, Magnitude); 6] = [
             ("slow disk", |nemesis| nemesis.ranges.slow_disk_ms[1]),
@@ -285,7 +288,7 @@ mod tests {
 
     #[test]
     fn the_bounds_hold() {
-        let mut swarm = load("swarm").unwrap();
+        let mut swarm = swarm_scenario();
         let bounds = Swarm { max_drift_ppm: 900, max_stall_ms: 40, max_fault_ms: 700, ..Swarm::default() };
         swarm.swarm = Some(bounds);
         for seed in 0..200 {

@@ -1,12 +1,8 @@
-//! What says whether a candidate fails: a run in this process, or an oracle of the caller.
+//! The interface through which the shrinker learns whether a candidate fails.
 
-use crate::check::Violation;
-use crate::run::System;
-use crate::run::{Options, Run, Verdict, run};
-use crate::scenario::Scenario;
+use crate::Scenario;
+use schism_check::Violation;
 use serde::{Deserialize, Serialize};
-use std::fmt::Display;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Runs a candidate. Shared between threads: candidates are tried in parallel.
 pub trait Oracle: Sync {
@@ -44,7 +40,7 @@ pub struct Failed {
 
 impl Failed {
     /// What violations show, a failure for each check.
-    fn all(violations: &[Violation]) -> Vec<Failed> {
+    pub fn all(violations: &[Violation]) -> Vec<Failed> {
         let mut failed = Vec::<Failed>::new();
         for Violation { check, certificate } in violations {
             let at = failed.iter().position(|known| known.check == check.name()).unwrap_or_else(|| {
@@ -62,43 +58,8 @@ impl Failed {
     }
 }
 
-/// Runs candidates in this process; a panic is caught and counts as the failure `panic`.
-#[derive(Debug, Clone, Copy)]
-pub struct RunOracle {
-    /// The system to run.
-    pub system: System,
-    /// What the checks may cost.
-    pub options: Options,
-}
-
 /// The name under which a panic fails.
 pub const PANIC: &str = "panic";
-
-impl Oracle for RunOracle {
-    fn run(&self, candidate: &Scenario) -> Trial {
-        let seed = candidate.explicit.as_ref().map_or(0, |explicit| explicit.seed);
-        attempt(candidate, || run(candidate, self.system, seed, &self.options), Trial::of)
-    }
-}
-
-/// What comes of running a candidate, which may panic or be refused; `done` tells what a finished run shows.
-fn attempt<R, E: Display>(
-    candidate: &Scenario,
-    run: impl FnOnce() -> Result<R, E>,
-    done: impl FnOnce(R) -> Trial,
-) -> Trial {
-    // A run leaves no state that a later one could see, so a panic cannot break later runs.
-    match catch_unwind(AssertUnwindSafe(run)) {
-        Ok(Ok(run)) => done(run),
-        Ok(Err(error)) => Trial { verdict: format!("is refused: {error}"), ..Trial::default() },
-        Err(_) => Trial {
-            failed: vec![Failed::named(PANIC, "")],
-            verdict: "panics".into(),
-            simulated_ms: candidate.timing.duration_ms,
-            ..Trial::default()
-        },
-    }
-}
 
 /// The names of what failed, as people read them.
 pub fn names(failed: &[Failed]) -> String {
@@ -115,42 +76,12 @@ impl Trial {
     pub(super) fn evidence(&self) -> Vec<u32> {
         self.failed.iter().flat_map(|failed| failed.operations.iter().flatten().copied()).collect()
     }
-
-    /// A finished run as a trial.
-    pub fn of(run: Run) -> Trial {
-        let (recording, outcome) = (run.recording(), run.outcome);
-        let failed = Failed::all(&outcome.violations);
-        let verdict = match outcome.verdict {
-            Verdict::Pass => "passes".to_owned(),
-            Verdict::Violation => names(&failed),
-            Verdict::Inconclusive => format!("inconclusive: {}", outcome.inconclusive.join("; ")),
-        };
-        let certificates = || outcome.violations.iter().map(|violation| &violation.certificate);
-        Trial {
-            verdict,
-            at_ns: certificates().filter_map(|certificate| certificate.at_ns).min(),
-            simulated_ms: (outcome.simulated_s * 1000.0) as u64,
-            explicit: Some(recording),
-            failed,
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::{Certificate, CheckName};
-    use crate::scenario::load;
-
-    #[test]
-    fn a_run_that_is_refused_shows_nothing_and_one_that_panics_a_failure_that_costs_its_time() {
-        let chaos = load("chaos").unwrap();
-        let refused = attempt(&chaos, || Err("no such node"), |trial| trial);
-        assert_eq!(refused, Trial { verdict: "is refused: no such node".into(), ..Trial::default() });
-        let panicked = attempt::<_, String>(&chaos, || panic!("as it should"), |trial| trial);
-        assert_eq!((names(&panicked.failed), &*panicked.verdict), (PANIC.to_owned(), "panics"));
-        assert_eq!(panicked.simulated_ms, chaos.timing.duration_ms);
-    }
+    use schism_check::{Certificate, CheckName};
 
     #[test]
     fn a_check_is_one_failure_however_often_it_fails() {

@@ -2,13 +2,13 @@
 
 use super::plain::truthful;
 use super::search::explicit;
-use crate::fault::chaos::MessageFault;
-use crate::fault::model::{Fault, Target};
-use crate::fault::remaining::Remaining;
-use crate::fault::topology::Topology;
-use crate::scenario::Scenario;
-use crate::scenario::{ScriptedOp, Site};
-use crate::trace::HostId;
+use crate::Scenario;
+use crate::{ScriptedOp, Site};
+use schism_sim::fault::chaos::MessageFault;
+use schism_sim::fault::model::{Fault, Target};
+use schism_sim::fault::remaining::Remaining;
+use schism_sim::fault::topology::Topology;
+use schism_trace::HostId;
 
 /// How many nodes a scenario has.
 pub(super) fn nodes(scenario: &Scenario) -> usize {

@@ -7,8 +7,8 @@
 
 use super::oracle::{Oracle, Trial};
 use super::{Limits, NotReproduced};
-use crate::rng;
-use crate::scenario::{Explicit, Scenario};
+use crate::{Explicit, Scenario};
+use schism_trace::rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of a search.

@@ -5,8 +5,8 @@ use super::compact;
 use super::suggest::allowed;
 use super::validate::{Complaint, Step, validate};
 use super::{Explicit, Recorded, Scenario, VERSION};
-use crate::fault::model::{Fault, FaultKind};
-use crate::history::visible::{masked, visible};
+use schism_check::history::visible::{masked, visible};
+use schism_sim::fault::model::{Fault, FaultKind};
 use serde::Deserialize;
 use std::fmt;
 use std::ops::Range;
@@ -61,7 +61,7 @@ impl ScenarioError {
     }
 
     /// An error about a file as a whole: it cannot be found or read.
-    pub(super) fn without_text(file: &str, problem: String, help: String) -> ScenarioError {
+    pub fn without_text(file: &str, problem: String, help: String) -> ScenarioError {
         let (file, problem) = (visible(file).into_owned(), visible(&problem).into_owned());
         ScenarioError { file, line: 0, column: 0, problem, help: Some(help), text: "".into(), marked: 0 }
     }

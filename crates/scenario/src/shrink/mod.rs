@@ -23,11 +23,11 @@ mod search;
 mod tests;
 mod time;
 
-pub use oracle::{Failed, Oracle, PANIC, RunOracle, Trial, names};
+pub use oracle::{Failed, Oracle, PANIC, Trial, names};
 
-use crate::rng;
-use crate::scenario::Scenario;
+use crate::Scenario;
 use ddmin::ddmin;
+use schism_trace::rng;
 use search::{Search, explicit};
 
 /// The resources that shrinking may use.

@@ -1,9 +1,9 @@
 //! Fixes everything random about a run before it starts.
 
 use super::{Explicit, Recorded, Scenario, ScriptedOp, script};
-use crate::fault::chaos::MessageFault;
-use crate::fault::model::Schedule;
-use crate::trace::digest;
+use schism_sim::fault::chaos::MessageFault;
+use schism_sim::fault::model::Schedule;
+use schism_trace::digest;
 
 /// What happens in a run, as plain data.
 #[derive(Debug, Clone, PartialEq, Eq)]
