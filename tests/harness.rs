@@ -11,7 +11,6 @@ use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::kv::{Command, Op, Response, Store};
 use schism::trace::What;
-use std::collections::HashMap;
 use std::process::{Command as Process, Output};
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -26,8 +25,8 @@ enum Defect {
     Panics,
     /// It ends the process of the whole run.
     Exits,
-    /// The order of a hash map reaches the trace.
-    Shuffles,
+    /// Its process id reaches the trace. (The order of a hash map would not do: `interpose` makes it follow the seed.)
+    LeaksPid,
     /// It starts tasks of its own on the runtime, in the process of other runs.
     SpawnsOnTheRuntime,
 }
@@ -79,9 +78,8 @@ impl Service for Single {
             eprintln!("no configuration");
             std::process::exit(3);
         }
-        if self.defect == Defect::Shuffles {
-            let order: HashMap<u32, u32> = (0..20).map(|number| (number, number)).collect();
-            order.values().for_each(|number| host.record(What::Sync { writes: *number }));
+        if self.defect == Defect::LeaksPid {
+            host.record(What::Sync { writes: std::process::id() });
         }
         let listener = host.listen(7).unwrap();
         loop {
@@ -169,8 +167,8 @@ fn exiting() -> Single {
 
 #[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
 #[ignore = "fails, and is run by the tests below"]
-fn shuffling() -> Single {
-    single(Defect::Shuffles)
+fn leaking_its_pid() -> Single {
+    single(Defect::LeaksPid)
 }
 
 #[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4, isolation = "thread")]
@@ -282,7 +280,7 @@ fn a_run_whose_process_dies_fails_with_its_status_and_last_lines() {
 
 #[test]
 fn a_run_that_does_not_repeat_itself_is_no_run() {
-    for name in ["shuffling", "spawning_on_a_thread"] {
+    for name in ["leaking_its_pid", "spawning_on_a_thread"] {
         let said = said(name, &[]);
         assert!(said[0].contains("gave two different runs"), "{said:#?}");
         // The first event that differs, as it was and as it is.
