@@ -15,7 +15,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 /// Runs a cluster of one node for so long under these faults.
-pub fn simulate_one(faults: &str, duration_ms: u64, seed: u64, node: impl Fn(Host) -> Process + 'static) {
+pub(crate) fn simulate_one(faults: &str, duration_ms: u64, seed: u64, node: impl Fn(Host) -> Process + 'static) {
     let text = format!(
         r#"
 version = 1

@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const PATIENCE: Duration = Duration::from_millis(1500);
 
 /// Runs on `host` for as long as the run lasts. At the beginning all nodes vote.
-pub async fn administer(host: Host, cluster: Arc<dyn Cluster>) {
+pub(crate) async fn administer(host: Host, cluster: Arc<dyn Cluster>) {
     let all = host.fabric().with_active(|active| active.topology().all_nodes());
     let nodes: Vec<HostId> = all.iter().collect();
     // The set of voters, if it is known for certain.

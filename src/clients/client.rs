@@ -29,7 +29,7 @@ const PROBE_VALUES: Value = 1 << 40;
 const IDS_PER_CLIENT: u32 = 10_000;
 
 /// One client.
-pub struct Client {
+pub(crate) struct Client {
     id: u32,
     host: Host,
     shared: Rc<Shared>,
@@ -48,7 +48,7 @@ pub struct Client {
 }
 
 /// Where a client's operations come from.
-pub enum Script {
+pub(crate) enum Script {
     /// It knows all of them from the start.
     Planned(VecDeque<ScriptedOp>),
     /// It learns of each when it is due.
@@ -66,7 +66,7 @@ struct Ended {
 impl Client {
     /// Client `id`, with its part of the script; it asks `nodes` in this order, and at the end reads every key through
     /// each of `reads_through`.
-    pub fn new(
+    pub(crate) fn new(
         id: u32,
         host: Host,
         shared: Rc<Shared>,
@@ -80,7 +80,7 @@ impl Client {
     }
 
     /// Runs the script, the closing get and put, and the final reads.
-    pub async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         while let Some(scripted) = self.next().await {
             // A client whose script is behind schedule when the faults are over drops the rest: liveness is about fresh
             // operations, and a queue of old ones would only measure its own length.

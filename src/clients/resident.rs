@@ -18,7 +18,7 @@ const SHORTEST: Duration = Duration::from_millis(10);
 const SESSIONS: u64 = 1 << 32;
 
 /// Reads one of `keys` after the other at the node on `host`, until `until_ns`. Pauses double up to `longest`.
-pub async fn read(host: Host, keys: u32, longest: Duration, until_ns: u64) {
+pub(crate) async fn read(host: Host, keys: u32, longest: Duration, until_ns: u64) {
     let recorder = host.fabric().recorder();
     // Each process has a session of its own.
     let session = SESSIONS + (u64::from(host.id().0) << 40) + host.now_ns() / 1_000_000;

@@ -42,7 +42,7 @@ pub(super) struct Sale {
 
 impl Sale {
     /// A sale by this script; of people, if there are some, in its place.
-    pub fn new(script: &[ScriptedOp], people: Option<Rc<dyn People>>) -> Sale {
+    pub(crate) fn new(script: &[ScriptedOp], people: Option<Rc<dyn People>>) -> Sale {
         let planned = if people.is_some() { VecDeque::new() } else { script.iter().copied().collect() };
         Sale {
             people,
@@ -54,14 +54,14 @@ impl Sale {
     }
 
     /// Where this client learns what it is to do.
-    pub fn opens(&self, client: u32) -> mpsc::UnboundedReceiver<ScriptedOp> {
+    pub(crate) fn opens(&self, client: u32) -> mpsc::UnboundedReceiver<ScriptedOp> {
         let (counter, orders) = mpsc::unbounded_channel();
         self.counters.borrow_mut().insert(client, counter);
         orders
     }
 
     /// Tells clients what is due. Returns when something may be due again.
-    pub fn begin_instant(&self, now: Duration, quiet_from_ns: u64, fabric: &Fabric) -> Option<Duration> {
+    pub(crate) fn begin_instant(&self, now: Duration, quiet_from_ns: u64, fabric: &Fabric) -> Option<Duration> {
         // An instant may begin again, if a process dies at it. In a repetition all that comes then comes at its first beginning.
         let is_first = self.asked.replace(Some(now)) != Some(now);
         let people = self.people.as_ref().filter(|_| is_first);
@@ -83,14 +83,14 @@ impl Sale {
     }
 
     /// One of their operations has ended.
-    pub fn ended(&self, operation: &Operation) {
+    pub(crate) fn ended(&self, operation: &Operation) {
         if let Some(people) = self.people.as_ref().filter(|_| self.came.borrow().len() >= operation.id as usize) {
             people.ended(operation);
         }
     }
 
     /// The script that the run had.
-    pub fn script(&self) -> Vec<ScriptedOp> {
+    pub(crate) fn script(&self) -> Vec<ScriptedOp> {
         self.came.take()
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// What the clients of a run share.
-pub struct Shared {
+pub(crate) struct Shared {
     /// The cluster that they use.
     pub cluster: Arc<dyn Cluster>,
     /// Every id from this one on is free for operations outside the script.
@@ -35,7 +35,7 @@ pub struct Shared {
 
 impl Shared {
     /// An empty history for the clients of this load.
-    pub fn new(load: &Load, cluster: Arc<dyn Cluster>, quiet_from_ns: u64, people: Option<Rc<dyn People>>) -> Shared {
+    pub(crate) fn new(load: &Load, cluster: Arc<dyn Cluster>, quiet_from_ns: u64, people: Option<Rc<dyn People>>) -> Shared {
         Shared {
             cluster,
             first_free_id: load.first_free_id(),
@@ -52,14 +52,14 @@ impl Shared {
     }
 
     /// Enters an operation that was just invoked; returns its place in the history.
-    pub fn invoked(&self, operation: Operation) -> usize {
+    pub(crate) fn invoked(&self, operation: Operation) -> usize {
         let operations = &mut self.history.borrow_mut().operations;
         operations.push(operation);
         operations.len() - 1
     }
 
     /// Enters how the operation at this place ended.
-    pub fn ended(&self, place: usize, operation: Operation) {
+    pub(crate) fn ended(&self, place: usize, operation: Operation) {
         self.history.borrow_mut().operations[place] = operation;
         if let Some(sale) = &self.sale {
             sale.ended(&operation);
@@ -67,27 +67,27 @@ impl Shared {
     }
 
     /// Counts a client whose closing get and put have proved that it is served.
-    pub fn probed(&self) {
+    pub(crate) fn probed(&self) {
         self.probed.set(self.probed.get() + 1);
     }
 
     /// Whether every client has proved that it is served.
-    pub fn all_probed(&self) -> bool {
+    pub(crate) fn all_probed(&self) -> bool {
         self.probed.get() == self.clients
     }
 
     /// Counts a client that has finished.
-    pub fn finished(&self) {
+    pub(crate) fn finished(&self) {
         self.finished.set(self.finished.get() + 1);
     }
 
     /// Whether every client has finished.
-    pub fn all_finished(&self) -> bool {
+    pub(crate) fn all_finished(&self) -> bool {
         self.finished.get() == self.clients
     }
 
     /// Takes the history out, in order of invocation.
-    pub fn take_history(&self) -> History {
+    pub(crate) fn take_history(&self) -> History {
         let mut history = self.history.take();
         history.sort();
         history

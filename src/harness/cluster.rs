@@ -68,7 +68,7 @@ impl<S: Service> ServiceCluster<S> {
     }
 
     /// Takes down what the code of a test asks for. Returns the same in a script's words, which say the key, and whether it reads.
-    pub fn asks(&self, operation: u32, op: <S::Object as Model>::Op) -> kv::Op {
+    pub(crate) fn asks(&self, operation: u32, op: <S::Object as Model>::Op) -> kv::Op {
         let key = Key(self.object.key(&op) as u32);
         let scripted = match (&op as &dyn Any).downcast_ref() {
             Some(op) => *op,
@@ -80,7 +80,7 @@ impl<S: Service> ServiceCluster<S> {
     }
 
     /// The answer to an operation, if one came.
-    pub fn answer(&self, operation: u32) -> Option<<S::Object as Model>::Ret> {
+    pub(crate) fn answer(&self, operation: u32) -> Option<<S::Object as Model>::Ret> {
         lock(&self.dialogue).get(&operation)?.ret.clone()
     }
 

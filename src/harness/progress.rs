@@ -19,7 +19,7 @@ pub(super) struct Progress {
 
 impl Progress {
     /// Shows a text in place of the one before.
-    pub fn show(&self, text: &str) {
+    pub(crate) fn show(&self, text: &str) {
         let mut stderr = std::io::stderr().lock();
         if stderr.is_terminal() {
             let line: String = text.chars().take(WIDTH).collect();
@@ -29,7 +29,7 @@ impl Progress {
     }
 
     /// One more run was made to shrink a failing one.
-    pub fn shrinks(&self, test: &str) {
+    pub(crate) fn shrinks(&self, test: &str) {
         let mut runs = lock(&self.runs);
         *runs += 1;
         self.show(&format!("{test} fails; looking for the smallest run that does: {runs} tried"));

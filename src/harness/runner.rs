@@ -169,7 +169,7 @@ impl Runner {
     }
 
     /// If this process is a child, makes the run it was started for.
-    pub fn run_as_child(self: &Arc<Self>) -> bool {
+    pub(crate) fn run_as_child(self: &Arc<Self>) -> bool {
         let Some(path) = std::env::var_os(CHILD).map(PathBuf::from) else { return false };
         let request = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let Request { seed, explicit, wish, folders } = request.expect("the parent wrote a request");

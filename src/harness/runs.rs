@@ -37,7 +37,7 @@ impl Runs {
     }
 
     /// Makes them: first what is kept of earlier failures, then the seeds, until one fails.
-    pub fn carry_out(&self) -> Result<(), Failure> {
+    pub(crate) fn carry_out(&self) -> Result<(), Failure> {
         if let Some(file) = std::env::var_os(REPLAY) {
             return self.replay(Path::new(&file), Origin::Replay);
         }

@@ -62,12 +62,12 @@ pub(super) struct Settings {
 
 impl Settings {
     /// The test's name, as regressions carry it.
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         format!("{}::{}", self.place.module, self.place.function)
     }
 
     /// The test's name as libtest knows it: without the crate.
-    pub fn name_in_binary(&self) -> String {
+    pub(crate) fn name_in_binary(&self) -> String {
         self.name().split_once("::").expect("a path begins with its crate").1.to_owned()
     }
 }

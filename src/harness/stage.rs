@@ -24,9 +24,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// An operation of the service under test.
-pub type Op<S> = <<S as Service>::Object as Model>::Op;
+pub(crate) type Op<S> = <<S as Service>::Object as Model>::Op;
 /// Its answer.
-pub type Ret<S> = <<S as Service>::Object as Model>::Ret;
+pub(crate) type Ret<S> = <<S as Service>::Object as Model>::Ret;
 
 /// How long the code of a test may do nothing with its cluster before it counts as stuck.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -73,7 +73,7 @@ struct Ended {
 }
 
 impl<S: Service> Stage<S> {
-    pub fn new(served: Arc<ServiceCluster<S>>, plan: &Plan) -> Stage<S> {
+    pub(crate) fn new(served: Arc<ServiceCluster<S>>, plan: &Plan) -> Stage<S> {
         let (topology, load) = (&plan.world.topology, &plan.load);
         let mut desks = BTreeMap::new();
         let mut first = 0;
@@ -99,22 +99,22 @@ impl<S: Service> Stage<S> {
     }
 
     /// The client host on which the test's code runs.
-    pub fn home(&self) -> HostId {
+    pub(crate) fn home(&self) -> HostId {
         *self.desks.keys().next().expect("a test has clients")
     }
 
     /// The host of a site's clients.
-    pub fn host(&self, id: HostId) -> Host {
+    pub(crate) fn host(&self, id: HostId) -> Host {
         self.desks[&id].host.get().expect("all hosts run before the code does").clone()
     }
 
     /// Notes that the code goes on here, at this instant, and may be busy with that for `span`.
-    pub fn acts(&self, at: &'static Location<'static>, now: Duration, span: Duration) {
+    pub(crate) fn acts(&self, at: &'static Location<'static>, now: Duration, span: Duration) {
         self.last.set(Some((at, (now + span + PATIENCE).as_nanos() as u64)));
     }
 
     /// Whether the code has ended. It has if it is stuck.
-    pub fn has_ended(&self, now_ns: u64) -> bool {
+    pub(crate) fn has_ended(&self, now_ns: u64) -> bool {
         let until_ns = self.last.get().map_or(PATIENCE.as_nanos() as u64, |(_, until_ns)| until_ns);
         if now_ns > until_ns && self.ended.borrow().is_none() {
             let since = self.place().map_or(String::new(), |place| format!(", since {place}"));
@@ -129,29 +129,29 @@ impl<S: Service> Stage<S> {
     }
 
     /// Where the code last did something with its cluster.
-    pub fn place(&self) -> Option<String> {
+    pub(crate) fn place(&self) -> Option<String> {
         self.last.get().map(|(at, _)| format!("{}:{}", at.file(), at.line()))
     }
 
     /// The code has ended; what comes after a failure is of no interest.
-    pub fn end(&self, how: Result<(), Panic>) {
+    pub(crate) fn end(&self, how: Result<(), Panic>) {
         self.ended.borrow_mut().get_or_insert(how);
     }
 
     /// What failed, if something did.
-    pub fn failure(&self) -> Option<Panic> {
+    pub(crate) fn failure(&self) -> Option<Panic> {
         self.ended.borrow().as_ref().and_then(|ended| ended.as_ref().err().cloned())
     }
 
     /// All operations, in order of their invocation.
-    pub fn take_history(&self) -> History {
+    pub(crate) fn take_history(&self) -> History {
         let mut history = self.history.take();
         history.sort();
         history
     }
 
     /// Runs a part of the test's code in a task on `host`; a panic in it fails the test. Returns its result.
-    pub fn spawn<F: Future<Output: 'static> + 'static>(
+    pub(crate) fn spawn<F: Future<Output: 'static> + 'static>(
         self: &Rc<Self>,
         host: &Host,
         part: F,
@@ -181,7 +181,7 @@ impl<S: Service> Stage<S> {
     }
 
     /// Takes what is to run on a client host, for as long as the run lasts.
-    pub fn attend(&self, host: &Host) -> Process {
+    pub(crate) fn attend(&self, host: &Host) -> Process {
         let desk = &self.desks[&host.id()];
         let mut work = desk.taken.take().expect("a client host starts once");
         let host = desk.host.get_or_init(|| host.clone()).clone();
@@ -193,7 +193,7 @@ impl<S: Service> Stage<S> {
     }
 
     /// One operation of a client on `host`, which asks one node once, or all nodes in turn until one answers.
-    pub async fn perform(&self, host: &Host, only: Option<HostId>, op: Op<S>) -> Result<Ret<S>, Unanswered> {
+    pub(crate) async fn perform(&self, host: &Host, only: Option<HostId>, op: Op<S>) -> Result<Ret<S>, Unanswered> {
         // The code goes on at the instant of an answer. What it asks then comes after that answer and is not concurrent with it.
         let start_ns = host.now_ns().max(self.last_end_ns.get() + 1);
         let client = self.sits_down(host.id());

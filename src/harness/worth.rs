@@ -36,14 +36,14 @@ pub(super) struct Worth {
 
 impl Worth {
     /// Adds what a seed met.
-    pub fn add(&mut self, situations: &BTreeMap<Situation, u64>) {
+    pub(crate) fn add(&mut self, situations: &BTreeMap<Situation, u64>) {
         self.seeds += 1;
         situations.iter().for_each(|(situation, count)| *self.met.entry(*situation).or_default() += count);
     }
 
     /// Says it, beside libtest's own lines. Whoever runs one seed wants to see that seed, and whoever wrote down what happens
     /// knows it.
-    pub fn tell(&self, test: &Settings) {
+    pub(crate) fn tell(&self, test: &Settings) {
         if self.seeds > 1 && !test.is_code {
             let lines = self.lines(&test.name_in_binary(), test.scenario).join("\n");
             // Nobody is there to read it, then.

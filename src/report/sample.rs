@@ -17,7 +17,7 @@ const END_MS: u64 = 34_000;
 const OPERATIONS: u32 = 1000;
 
 /// Two data centres, three voters and two, cut from each other for twelve seconds.
-pub fn scenario() -> Scenario {
+pub(crate) fn scenario() -> Scenario {
     let site = |name: &str, nodes, clients| Site { name: name.into(), nodes, clients, witness: false, standby: false };
     let group = |site: &str| vec![Target(site.into())];
     let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
@@ -103,7 +103,7 @@ fn record(trace: &mut Trace, t_ms: u64, host: u16, what: What) {
 }
 
 /// A run of `scenario` as if by `system` ("dual-primary" forks; any other name behaves as Raft does).
-pub fn run(scenario: &Scenario, system: &str, seed: u64) -> Run {
+pub(crate) fn run(scenario: &Scenario, system: &str, seed: u64) -> Run {
     let forks = system == "dual-primary";
     let mut trace = roles(forks);
     let mut history = History::default();

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const REPLACED_NS: u64 = 250_000_000;
 
 /// What is known of the nodes as clients see them, up to some event.
-pub struct Answers {
+pub(crate) struct Answers {
     nodes: usize,
     /// The acknowledged writes that are still to come, the first one last: when, and by which node.
     writes: Vec<(u64, HostId)>,
@@ -31,7 +31,7 @@ pub struct Answers {
 
 impl Answers {
     /// Before the first event.
-    pub fn new(nodes: usize, history: &History) -> Answers {
+    pub(crate) fn new(nodes: usize, history: &History) -> Answers {
         let writes = history.operations.iter().filter(|operation| operation.is_acknowledged_write());
         let writes = writes.filter_map(|write| Some((write.end_ns, write.acknowledger()?.node)));
         let mut writes: Vec<(u64, HostId)> = writes.collect();
@@ -42,12 +42,12 @@ impl Answers {
     }
 
     /// The node that leads, as far as nodes say it or their answers show it, if it runs.
-    pub fn writer(&self) -> Option<HostId> {
+    pub(crate) fn writer(&self) -> Option<HostId> {
         self.last.map(|(_, node)| node)
     }
 
     /// How often each situation occurred. To be asked after the last event: only then it is known which answers nobody has read.
-    pub fn counts(mut self) -> BTreeMap<Situation, u64> {
+    pub(crate) fn counts(mut self) -> BTreeMap<Situation, u64> {
         // An answer in several pieces is one.
         let unread: BTreeSet<(u64, HostId, HostId)> = self.under_way.values().copied().collect();
         self.counts.insert(Situation::AnswerTooLate, unread.len() as u64);
@@ -64,7 +64,7 @@ impl Answers {
     }
 
     /// The next event.
-    pub fn see(&mut self, event: &Event) {
+    pub(crate) fn see(&mut self, event: &Event) {
         while let Some(write) = self.writes.pop_if(|(end_ns, _)| *end_ns <= event.t_ns) {
             if !self.says_who_leads {
                 self.leads(write, REPLACED_NS);

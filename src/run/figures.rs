@@ -9,7 +9,7 @@ use crate::trace::{HostId, MessageId, Trace, What};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Counts what happened to messages, links and processes.
-pub fn counters(trace: &Trace, schedule: &Schedule) -> Counters {
+pub(crate) fn counters(trace: &Trace, schedule: &Schedule) -> Counters {
     let mut counters = Counters::default();
     // Newest frame handled so far on each directed pair, and how often each frame was handled.
     let mut newest: BTreeMap<(HostId, HostId), u32> = BTreeMap::new();
@@ -60,7 +60,7 @@ fn note(handled: &mut [Vec<u8>], message: MessageId) -> u8 {
 /// for the period, even if a client was too busy with earlier ones to send them: so the figure is the same for every
 /// system, and waiting counts like a refusal. The deadline is the planned instant plus the scenario's time-out of an
 /// operation, which is the same for every system too.
-pub fn availability(scenario: &Scenario, plan: &Plan, history: &History) -> Vec<Availability> {
+pub(crate) fn availability(scenario: &Scenario, plan: &Plan, history: &History) -> Vec<Availability> {
     let (end_ns, timeline) = (plan.world.duration_ms * 1_000_000, plan.world.timeline());
     let mut periods = vec![("run", 0, None)];
     if let Some(first_ns) = timeline.first_begin_ns() {

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 const MOST_SETS: u32 = 1_000;
 
 /// A delay of less than the shortest time-out divided by this is not noticed.
-pub const UNNOTICED: u64 = 20;
+pub(crate) const UNNOTICED: u64 = 20;
 /// Clocks that drift by less than this are sound, and one message of so many may be lost or come twice, in parts per million.
 const SELDOM_PPM: u32 = 1_000;
 
@@ -40,7 +40,7 @@ struct Whole {
 /// The majorities that stayed connected for longer than `least_ns` between the beginning of the first fault and the end of the
 /// last, or of the load. Of several at one time, one.
 /// Delays of up to `slack_ns` are not noticed.
-pub fn connected(world: &World, trace: &Trace, least_ns: u64, slack_ns: u64) -> Vec<Majority> {
+pub(crate) fn connected(world: &World, trace: &Trace, least_ns: u64, slack_ns: u64) -> Vec<Majority> {
     let (timeline, load_ns) = (world.timeline(), world.duration_ms * 1_000_000);
     let last_ns = timeline.last_end_ns().filter(|_| world.schedule.all_end()).unwrap_or(load_ns);
     if timeline.first_begin_ns().is_none_or(|first_ns| first_ns + least_ns >= last_ns) {
@@ -103,7 +103,7 @@ fn stretches(world: &World, trace: &Trace, slack_ns: u64) -> Vec<Whole> {
 }
 
 /// Who led from one instant to another without a break, though a fault was on its disk all the time; with this fault.
-pub fn ill_leader(world: &World, trace: &Trace, from_ns: u64, until_ns: u64) -> Option<String> {
+pub(crate) fn ill_leader(world: &World, trace: &Trace, from_ns: u64, until_ns: u64) -> Option<String> {
     let leader =
         tenures(trace).into_iter().find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?.node;
     let (topology, spans) = (&world.topology, fault_spans(trace));

@@ -11,7 +11,7 @@ use crate::history::History;
 use crate::trace::Trace;
 
 /// Those of all faults that struck, in the order of the schedule.
-pub fn outages(schedule: &Schedule, trace: &Trace, history: &History) -> Vec<Outage> {
+pub(crate) fn outages(schedule: &Schedule, trace: &Trace, history: &History) -> Vec<Outage> {
     let writes = Writes::of(history);
     let spans = fault_spans(trace);
     let outage = |(fault, span): (&usize, &FaultSpan)| {

@@ -12,7 +12,7 @@ use crate::trace::{Event, HostId, HostSet, MessageKind, Role, Trace, What};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Counts the situations; those that did not occur are included with 0.
-pub fn count(world: &World, trace: &Trace, history: &History) -> BTreeMap<Situation, u64> {
+pub(crate) fn count(world: &World, trace: &Trace, history: &History) -> BTreeMap<Situation, u64> {
     let mut scene = Tracker {
         world,
         active: world.active().expect("the schedule was valid when it ran"),

@@ -25,7 +25,7 @@ const PORT: u16 = 7400;
 
 /// How it was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Edition {
+pub(crate) enum Edition {
     Sound,
     /// Sound, too: a leader answers reads for a while after a majority has heard from it.
     Leasing,
@@ -40,7 +40,7 @@ pub enum Edition {
 }
 
 /// The store: what outlives the processes of its nodes, and the connections of its clients.
-pub struct Replicated {
+pub(crate) struct Replicated {
     edition: Edition,
     nodes: Mutex<BTreeMap<String, Arc<Mutex<Node>>>>,
     idle: Mutex<BTreeMap<(HostId, String), Vec<Stream>>>,
@@ -348,7 +348,7 @@ impl Process {
 }
 
 impl Replicated {
-    pub fn new(edition: Edition) -> Replicated {
+    pub(crate) fn new(edition: Edition) -> Replicated {
         Replicated { edition, nodes: Mutex::default(), idle: Mutex::default() }
     }
 }

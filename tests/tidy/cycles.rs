@@ -38,7 +38,7 @@ fn reexported<'a>(tree: &Tree, files: &Files<'a>, folder: &str, name: &str) -> O
 }
 
 /// The cycles, each as its files.
-pub fn cycles(tree: &Tree) -> Vec<String> {
+pub(crate) fn cycles(tree: &Tree) -> Vec<String> {
     let files: Files = sources(tree).map(|(file, _)| (module(file), file.as_str())).collect();
     let mut graph: DiGraphMap<&str, ()> = DiGraphMap::new();
     for (file, code) in sources(tree) {

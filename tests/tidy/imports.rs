@@ -4,7 +4,7 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// The module path of a source file: `src/run/mod.rs` is `run`, `src/run/plan.rs` is `run/plan`,
 /// `crates/nodes/src/child.rs` is `nodes/child`.
-pub fn module(file: &str) -> String {
+pub(crate) fn module(file: &str) -> String {
     let path = file.trim_start_matches("crates/").trim_start_matches("src/").replacen("/src/", "/", 1);
     let path = path.trim_end_matches(".rs");
     path.trim_end_matches("/mod").trim_end_matches("/lib").to_string()
@@ -20,7 +20,7 @@ fn root<'a>(file: &'a str, first: &'a str) -> Option<&'a str> {
 }
 
 /// Every path that code names, expanded (`a::{b, c::d}` is two), without what `#[cfg(test)]` guards.
-pub fn paths(code: &str) -> Vec<Vec<String>> {
+pub(crate) fn paths(code: &str) -> Vec<Vec<String>> {
     let tokens: TokenStream = code.parse().expect("source files are Rust");
     let mut paths = Vec::new();
     collect(&tokens.into_iter().collect::<Vec<_>>(), &[], &mut paths);
@@ -81,7 +81,7 @@ fn ends_item(token: &TokenTree) -> bool {
 }
 
 /// The module path that a path leads to, if it is in this repository: `fault/model/Target`, `nodes/child/Child`.
-pub fn internal(file: &str, path: &[String]) -> Option<String> {
+pub(crate) fn internal(file: &str, path: &[String]) -> Option<String> {
     let own = module(file);
     let mut base: Vec<&str> = own.split('/').collect();
     let mut rest = path;

@@ -11,20 +11,20 @@ use std::collections::BTreeSet;
 const BUDGET: u64 = 200_000_000;
 
 /// The messages of a run.
-pub struct Causality<'a> {
+pub(crate) struct Causality<'a> {
     trace: &'a Trace,
     looked_at: Cell<u64>,
 }
 
 impl<'a> Causality<'a> {
     /// The messages of this trace, which must be sorted.
-    pub fn of(trace: &'a Trace) -> Causality<'a> {
+    pub(crate) fn of(trace: &'a Trace) -> Causality<'a> {
         Causality { trace, looked_at: Cell::new(0) }
     }
 
     /// Whether `to` can have heard, before its event of this index in the trace, of what `from` did since a time. What
     /// clients pass on does not count: a request carries one operation, and no others.
-    pub fn may_have_heard(&self, from: HostId, since_ns: u64, to: HostId, before: usize) -> bool {
+    pub(crate) fn may_have_heard(&self, from: HostId, since_ns: u64, to: HostId, before: usize) -> bool {
         let events = &self.trace.events;
         let first = events.partition_point(|event| event.t_ns < since_ns);
         let window = events.get(first..before).unwrap_or_default();

@@ -18,13 +18,13 @@ use std::ffi::OsStr;
 use std::process::Command;
 
 /// All variants under one seed.
-pub fn tell(story: &StoryFile, seed: u64) -> Comparison {
+pub(crate) fn tell(story: &StoryFile, seed: u64) -> Comparison {
     stories::compare(&*story.model, story.model.variants(), seed).unwrap()
 }
 
 /// An answer of a student: this number, and choices that are all right or all wrong. Their letters differ from student to
 /// student.
-pub fn answer_of(lesson: &str, student: &str, number: &str, is_right: bool) -> String {
+pub(crate) fn answer_of(lesson: &str, student: &str, number: &str, is_right: bool) -> String {
     let story = find(lesson).unwrap().told(seed_of(student, lesson));
     let answer = |question: &Question| match question.number() {
         Some(_) => number.to_string(),
@@ -46,7 +46,7 @@ fn brief() -> impl Iterator<Item = StoryFile> {
 }
 
 /// What runs each story many times does so for brief ones, and for all if `SCHISM_SEEDS` is set.
-pub fn brief_or_all() -> Vec<StoryFile> {
+pub(crate) fn brief_or_all() -> Vec<StoryFile> {
     if std::env::var_os(SEEDS).is_some() { catalogue() } else { brief().collect() }
 }
 
@@ -66,7 +66,7 @@ fn run_cut_off(folder: &Folder, words: &str) -> Ran {
     Ran::from(command.output().unwrap())
 }
 
-pub fn broken(claims: &[Claim]) -> Vec<String> {
+pub(crate) fn broken(claims: &[Claim]) -> Vec<String> {
     let shown = |claim: &Claim| {
         format!("{}: {} {:?} instead of {}", claim.variant, claim.name, claim.measured, claim.predicted)
     };

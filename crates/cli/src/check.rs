@@ -26,7 +26,7 @@ use std::time::Instant;
 
 /// Arguments of `schism check`.
 #[derive(Args)]
-pub struct Check {
+pub(crate) struct Check {
     /// Histories: JSON lines, events in EDN or JSON, Jepsen's logs or porcupine's text, gzipped or not; `-` is
     /// standard input.
     #[arg(required = true, value_name = "FILE")]
@@ -98,7 +98,7 @@ struct Drawing {
 
 impl Check {
     /// Checks one file after another. One that cannot be read keeps no other from being judged.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         if let Some((name, tool)) = UNSUPPORTED.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
             return Err(Failure::Usage(format!("the model {name} is not supported: check such histories with {tool}")));
         }

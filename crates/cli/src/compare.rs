@@ -17,7 +17,7 @@ use std::path::Path;
 
 /// Arguments of `schism compare`.
 #[derive(Args)]
-pub struct Compare {
+pub(crate) struct Compare {
     #[command(flatten)]
     subject: ScenarioArgs,
     /// The systems to compare, separated by commas [default: those of which the scenario expects something].
@@ -40,7 +40,7 @@ pub struct Compare {
 
 impl Compare {
     /// Runs every system and prints the comparison.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let scenario = self.subject.load()?;
         let systems = if self.systems.is_empty() {
             named_by(&scenario)?

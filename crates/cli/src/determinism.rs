@@ -21,7 +21,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// A run that is to be repeated.
-pub struct Again<'a> {
+pub(crate) struct Again<'a> {
     /// The scenario.
     pub scenario: &'a Scenario,
     /// The system.
@@ -101,7 +101,7 @@ const ELSEWHERE: &str =
 
 impl Again<'_> {
     /// Repeats the run in every circumstance, prints a line for each, and says whether all were identical.
-    pub fn check(&self, first: &Run, terminal: &mut Terminal) -> Result<bool, Failure> {
+    pub(crate) fn check(&self, first: &Run, terminal: &mut Terminal) -> Result<bool, Failure> {
         let again = |seed| run(self.scenario, self.system, seed, self.options);
         let mut here = true;
         for (circumstance, run) in repeat::in_process(self.seed, again)? {

@@ -21,14 +21,14 @@ const COMMANDS: [(&str, Program); 8] = [
 ];
 
 /// Where systems are that this program does not have, on lines of its own.
-pub fn systems() -> String {
+pub(crate) fn systems() -> String {
     let (engines, programs) = (Program::EXPERIMENTS.suggest(""), Program::NODES.suggest(""));
     let text = format!("Other engines and planted bugs are in {engines}, programs in any language in {programs}.");
     format!("\n{}", hang("  ", &text, 2))
 }
 
 /// The other programs, for `--help`.
-pub fn programs() -> String {
+pub(crate) fn programs() -> String {
     format!(
         "More commands have programs of their own:\n  lessons, a playground: {}\n  engines, bugs: {}\n  \
          any language, a course: {}\n  real processes: {}",

@@ -17,7 +17,7 @@ use std::path::PathBuf;
 
 /// Arguments of `schism export`.
 #[derive(Args)]
-pub struct Export {
+pub(crate) struct Export {
     /// A history to convert; with --system, a scenario to run instead.
     source: String,
     /// The form to write.
@@ -61,7 +61,7 @@ impl To {
 
 impl Export {
     /// Writes the history.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let scenario = match self.system {
             Some(_) => Some(load(&self.source)?),
             None if self.source.ends_with(".toml") => {

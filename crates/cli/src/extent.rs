@@ -16,7 +16,7 @@ const USUAL: u64 = 100;
 
 /// Which seeds, and for how long.
 #[derive(Args, Clone)]
-pub struct Extent {
+pub(crate) struct Extent {
     /// The seeds: a range such as 0..500, or a count from 0 [default: 100; without end if --for or --max-failures ends the
     /// sweep].
     #[arg(long, env = SEEDS)]
@@ -40,7 +40,7 @@ pub struct Extent {
 
 impl Extent {
     /// Whether time or failures end the sweep, instead of a last seed.
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.seeds.is_none() && (self.time.is_some() || self.most_failures().is_some())
     }
 
@@ -52,7 +52,7 @@ impl Extent {
     }
 
     /// The seeds to run, on this machine.
-    pub fn seeds(&self) -> Result<Seeds, Failure> {
+    pub(crate) fn seeds(&self) -> Result<Seeds, Failure> {
         let whole = self.whole();
         let Some(shard) = self.shard else { return Ok(whole) };
         let none = || {
@@ -62,7 +62,7 @@ impl Extent {
     }
 
     /// This machine's part, if it runs one.
-    pub fn part(&self) -> Option<Part> {
+    pub(crate) fn part(&self) -> Option<Part> {
         let whole = self.whole();
         self.shard.map(|shard| Part { shard, first_seed: whole.iter().start, seeds: whole.count() })
     }
@@ -72,7 +72,7 @@ impl Extent {
     }
 
     /// What ends the sweep now, if anything does.
-    pub fn end(&self, started: Instant, failures: u64) -> Option<String> {
+    pub(crate) fn end(&self, started: Instant, failures: u64) -> Option<String> {
         let is_late = self.time.filter(|time| started.elapsed() >= *time);
         let is_enough = self.most_failures().filter(|most| failures >= *most);
         is_late
@@ -81,12 +81,12 @@ impl Extent {
     }
 
     /// What a sweep does next.
-    pub fn next(&self, started: Instant, failures: u64) -> Next {
+    pub(crate) fn next(&self, started: Instant, failures: u64) -> Next {
         if self.end(started, failures).is_some() { Next::Finish } else { Next::GoOn }
     }
 
     /// How many seeds the progress bar counts to; `None` if that is not known.
-    pub fn progress(&self, seeds: Seeds) -> Option<u64> {
+    pub(crate) fn progress(&self, seeds: Seeds) -> Option<u64> {
         (!self.is_open()).then(|| seeds.count())
     }
 }

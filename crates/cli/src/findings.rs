@@ -11,7 +11,7 @@ use serde::Serialize;
 
 /// What a sweep expects.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Expect {
+pub(crate) enum Expect {
     /// No violation in any seed.
     Pass,
     /// A violation in every seed.
@@ -20,7 +20,7 @@ pub enum Expect {
 
 /// A seed that is not as expected.
 #[derive(Serialize)]
-pub struct Trouble {
+pub(crate) struct Trouble {
     pub seed: u64,
     pub why: String,
     pub replay: String,
@@ -33,7 +33,7 @@ pub struct Trouble {
 
 /// What kind of trouble it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
+pub(crate) enum Class {
     /// The harness failed, not the system.
     Harness,
     /// The verdict is another than the expected one.
@@ -46,7 +46,7 @@ pub enum Class {
 
 /// What became of the seeds.
 #[derive(Default)]
-pub struct Found {
+pub(crate) struct Found {
     /// Seeds that were as expected.
     pub fine: Vec<u64>,
     /// What is wrong with the others.
@@ -57,7 +57,7 @@ pub struct Found {
 
 impl Found {
     /// Moves the seeds that the scenario tolerates out of `troubles`. That depends on their share, so call it at the end.
-    pub fn set_aside_tolerated(&mut self, summary: &Summary) {
+    pub(crate) fn set_aside_tolerated(&mut self, summary: &Summary) {
         let is_tolerated = |trouble: &mut Trouble| match trouble.class {
             Class::Unavailable => summary.unavailable <= summary.max_unavailable(),
             Class::Inconclusive => summary.inconclusive <= summary.max_inconclusive(),
@@ -69,19 +69,19 @@ impl Found {
 
 impl Trouble {
     /// What went wrong in the harness, not in the system.
-    pub fn of_the_harness(seed: u64, why: String, replay: String) -> Trouble {
+    pub(crate) fn of_the_harness(seed: u64, why: String, replay: String) -> Trouble {
         Trouble { seed, why, replay, class: Class::Harness, checks: Vec::new() }
     }
 
     /// Whether it ends a sweep that is to end with failures: an inconclusive seed or a known limitation does not.
-    pub fn is_failure(&self) -> bool {
+    pub(crate) fn is_failure(&self) -> bool {
         matches!(self.class, Class::Harness | Class::Verdict)
     }
 }
 
 impl Expect {
     /// Compares an outcome with the expectation. `summary` must count the outcome already. The caller sets `replay`.
-    pub fn trouble(self, outcome: &Outcome, summary: &Summary) -> Option<Trouble> {
+    pub(crate) fn trouble(self, outcome: &Outcome, summary: &Summary) -> Option<Trouble> {
         let is_only_unavailable = outcome.violations.iter().all(|found| found.check == CheckName::ConnectedMajority);
         let (class, why) = match (outcome.verdict, self) {
             (Verdict::Violation, Expect::Violation) | (Verdict::Pass, Expect::Pass) => return None,
@@ -99,7 +99,7 @@ impl Expect {
 
     /// An error of the harness outweighs everything: with it, no other figure can be trusted. A finding outweighs
     /// that the sweep was stopped, but seeds that did not run prove nothing, and neither does a sweep without any.
-    pub fn exit(self, summary: &Summary) -> Exit {
+    pub(crate) fn exit(self, summary: &Summary) -> Exit {
         let as_expected = match self {
             Expect::Pass => !summary.has_failures(),
             Expect::Violation => summary.violations + summary.inconclusive == summary.seeds,
@@ -126,7 +126,7 @@ impl Report for Trouble {
 }
 
 /// Adds what a log says to a summary, and returns which seeds are not as expected; `replay` gives the command that runs one.
-pub fn recall(log: &Log, expect: Expect, summary: &mut Summary, replay: &dyn Fn(u64) -> String) -> Found {
+pub(crate) fn recall(log: &Log, expect: Expect, summary: &mut Summary, replay: &dyn Fn(u64) -> String) -> Found {
     let mut found = Found::default();
     for (seed, entry) in &log.entries {
         match entry {

@@ -4,22 +4,22 @@ use schism::run::{Comparison, Options, Outcome, Run, System, compare};
 use std::sync::LazyLock;
 
 /// `split-brain` under `raft` and `dual-primary`, seed 7.
-pub static SPLIT_BRAIN: LazyLock<Comparison> = LazyLock::new(|| {
+pub(crate) static SPLIT_BRAIN: LazyLock<Comparison> = LazyLock::new(|| {
     let scenario = schism::scenario::load("split-brain").unwrap().prefer_fast();
     compare(&scenario, &[System::RAFT, System::DUAL_PRIMARY], 7, &Options::default()).unwrap()
 });
 
 /// A run of `raft` that passes.
-pub fn passing() -> Run {
+pub(crate) fn passing() -> Run {
     SPLIT_BRAIN.runs[0].clone()
 }
 
 /// A run of `dual-primary` with a split-brain.
-pub fn failing() -> Run {
+pub(crate) fn failing() -> Run {
     SPLIT_BRAIN.runs[1].clone()
 }
 
 /// The outcome of [`passing`], labelled with another seed.
-pub fn outcome(seed: u64) -> Outcome {
+pub(crate) fn outcome(seed: u64) -> Outcome {
     Outcome { seed, ..SPLIT_BRAIN.runs[0].outcome.clone() }
 }

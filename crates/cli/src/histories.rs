@@ -36,7 +36,7 @@ const CHUNK: u64 = 4 << 20;
 
 /// How histories are read.
 #[derive(Args)]
-pub struct Reading {
+pub(crate) struct Reading {
     /// The form of the files [default: each as it looks].
     #[arg(long, value_enum)]
     input: Option<Form>,
@@ -47,14 +47,14 @@ pub struct Reading {
 
 impl Reading {
     /// Reads the history in a file, or from standard input if `file` is `-`.
-    pub fn read(&self, file: &str, terminal: &Terminal) -> Result<Content, Failure> {
+    pub(crate) fn read(&self, file: &str, terminal: &Terminal) -> Result<Content, Failure> {
         let bytes = bytes(file, self.input, self.input_limit, terminal)?;
         formats::read_content(&bytes, self.input.map(Format::from)).map_err(|error| refused(file, error))
     }
 }
 
 /// A history that cannot be judged: where, and why.
-pub fn refused(file: &str, error: FormatError) -> Failure {
+pub(crate) fn refused(file: &str, error: FormatError) -> Failure {
     Failure::input(format!("{file}, line {}: {}", error.line, error.reason))
 }
 

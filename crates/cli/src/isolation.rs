@@ -16,11 +16,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// After so many recorded failures, later ones are named by their seed alone: each file holds a whole script.
-pub const FILES: usize = 100;
+pub(crate) const FILES: usize = 100;
 
 /// Where seeds run.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub(crate) enum Place {
     /// This many, one after the other, in each child process.
     Beside(u64),
     /// All in this process.
@@ -28,7 +28,7 @@ pub enum Place {
 }
 
 /// What one seed yields.
-pub struct Done {
+pub(crate) struct Done {
     /// Its outcome.
     pub outcome: Outcome,
     /// The outcome as a line of a log.
@@ -40,7 +40,7 @@ pub struct Done {
 }
 
 /// Why a seed yields nothing.
-pub enum NoRun {
+pub(crate) enum NoRun {
     /// The harness refused, or panicked.
     Refused(String),
     /// Its process died.
@@ -50,7 +50,7 @@ pub enum NoRun {
 }
 
 /// Runs seeds.
-pub struct Isolation {
+pub(crate) struct Isolation {
     scenario: Scenario,
     system: System,
     options: Options,
@@ -66,7 +66,7 @@ pub struct Isolation {
 
 /// Seeds spread evenly over a sweep; the last is always one of them, so that others have run before.
 #[derive(Clone, Copy)]
-pub enum Sample {
+pub(crate) enum Sample {
     /// So many of these.
     Of(Seeds, u64),
     /// One in so many, in a sweep whose last seed is not known.
@@ -75,10 +75,10 @@ pub enum Sample {
 
 impl Sample {
     /// What a sweep without a last seed takes.
-    pub const EVERY_FIFTIETH: Sample = Sample::Every(50);
+    pub(crate) const EVERY_FIFTIETH: Sample = Sample::Every(50);
 
     /// This many of these seeds; by default one, and one more for each fifty, up to five.
-    pub fn of(seeds: Seeds, count: Option<u64>) -> Sample {
+    pub(crate) fn of(seeds: Seeds, count: Option<u64>) -> Sample {
         let usual = || (1 + seeds.count() / 50).min(5);
         Sample::Of(seeds, count.unwrap_or_else(usual).min(seeds.count()))
     }
@@ -96,7 +96,7 @@ impl Sample {
 
 impl Isolation {
     /// Runs seeds of a scenario with a system in processes with a limit of memory, and of time for each seed.
-    pub fn new(
+    pub(crate) fn new(
         scenario: &Scenario,
         (system, options): (System, Options),
         (place, sample): (Place, Sample),
@@ -111,7 +111,7 @@ impl Isolation {
     }
 
     /// Runs a seed; twice, if it is in the sample.
-    pub fn run(&self, seed: u64) -> Result<Done, NoRun> {
+    pub(crate) fn run(&self, seed: u64) -> Result<Done, NoRun> {
         let record = self.record && self.recorded.load(Ordering::Relaxed) < FILES;
         let request = |seed| Request { seed, ..Request::default() };
         let first = Request { record, ..request(seed) };

@@ -215,7 +215,7 @@ impl SimArg {
     ///
     /// # Errors
     /// If turmoil is requested for a system that cannot run on it.
-    pub fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, Failure> {
+    pub(crate) fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, Failure> {
         // Whether a cluster can use turmoil does not depend on the seed.
         let needs_fast = |system: &&System| !subject(&scenario, **system, 0).cluster.runs_on_turmoil();
         let simulator = match (self.sim, systems.iter().find(needs_fast)) {

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 
 /// Arguments of `schism list`.
 #[derive(Args)]
-pub struct List {
+pub(crate) struct List {
     /// Show the story of this scenario, and what it expects of each system.
     scenario: Option<String>,
     /// Show the kinds of fault instead, with their fields.
@@ -29,7 +29,7 @@ pub struct List {
 
 impl List {
     /// Prints the list.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         if let Some(file) = &self.markdown {
             let refused = |why: &dyn std::fmt::Display| Failure::input(format!("{}: {why}", file.display()));
             let document = std::fs::read_to_string(file).map_err(|error| refused(&error))?;

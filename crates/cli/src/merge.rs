@@ -23,7 +23,7 @@ use std::time::Duration;
 const MERGE: &str = "merge";
 
 /// `schism sweep`, and `schism sweep merge`.
-pub enum SweepOrMerge {
+pub(crate) enum SweepOrMerge {
     /// Runs seeds.
     Sweep(Box<Sweep>),
     /// Joins logs.
@@ -33,7 +33,7 @@ pub enum SweepOrMerge {
 /// Read what a sweep has written with --out, even if it was killed; join the logs of several machines or attempts; and say
 /// what they found together and which seeds are missing. The order of the files does not matter, nor does naming one twice.
 #[derive(Args)]
-pub struct MergeLogs {
+pub(crate) struct MergeLogs {
     /// Files that `schism sweep --out`, or this command, has written, all of one sweep.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -49,7 +49,7 @@ pub struct MergeLogs {
 
 impl SweepOrMerge {
     /// Does what was asked for.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         match self {
             SweepOrMerge::Sweep(sweep) => sweep.run(terminal),
             SweepOrMerge::Merge(merge) => merge.run(terminal),

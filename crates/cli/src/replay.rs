@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 /// Arguments of `schism replay`.
 #[derive(Args)]
-pub struct Replay {
+pub(crate) struct Replay {
     /// A file that carries a recorded run. Of several files, or a folder of them, each gets a line, and the exit code says
     /// whether all still end as recorded.
     #[arg(required = true, value_name = "FILE")]
@@ -48,7 +48,7 @@ pub(crate) struct Other {
 
 impl Replay {
     /// Runs what was recorded, and compares.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         if self.refresh {
             refuse_in_ci("--refresh", "")?;
         }

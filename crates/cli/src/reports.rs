@@ -22,7 +22,7 @@ const LISTED_SEEDS: usize = 20;
 
 /// The forms that were asked for.
 #[derive(Args, Clone)]
-pub struct Reports {
+pub(crate) struct Reports {
     /// Write a JUnit XML report to this file, a test case for each seed.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
@@ -36,7 +36,7 @@ pub struct Reports {
 
 impl Reports {
     /// Writes what was asked for.
-    pub fn write(
+    pub(crate) fn write(
         &self,
         summary: &Summary,
         found: &Found,

@@ -12,7 +12,7 @@ use schism::run::run;
 
 /// Arguments of `schism run`.
 #[derive(Args)]
-pub struct RunOne {
+pub(crate) struct RunOne {
     #[command(flatten)]
     subject: ScenarioArgs,
     #[command(flatten)]
@@ -27,7 +27,7 @@ pub struct RunOne {
 
 impl RunOne {
     /// Runs, prints, records. A file with a recorded run is replayed, because whoever names it wants to see that run.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let (ScenarioArgs { scenario: argument, .. }, options) = (&self.subject, self.subject.options());
         let scenario = self.subject.load()?;
         if scenario.explicit.is_some() {

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 /// What to show and write.
 #[derive(Args, Clone, Default, PartialEq)]
-pub struct Show {
+pub(crate) struct Show {
     /// Show the run as a picture as well.
     #[arg(long)]
     timeline: bool,
@@ -40,14 +40,14 @@ pub struct Show {
 }
 
 /// What the exit code depends on besides the verdict.
-pub struct Shown {
+pub(crate) struct Shown {
     is_identical: bool,
     unwritten: Unwritten,
 }
 
 impl Shown {
     /// The exit code, given that of what was found.
-    pub fn exit(&self, found: Exit) -> Exit {
+    pub(crate) fn exit(&self, found: Exit) -> Exit {
         if self.is_identical { self.unwritten.exit(found) } else { Exit::Harness }
     }
 }
@@ -55,7 +55,7 @@ impl Shown {
 impl Show {
     /// Prints a run and writes what was asked for. `again` says how it was made, `command` makes it again, and a failing run is
     /// recorded unless `is_recorded` already.
-    pub fn show(
+    pub(crate) fn show(
         &self,
         run: &Run,
         again: &Again,

@@ -21,7 +21,7 @@ const SHRUNK: &str = "-shrunk";
 
 /// Arguments of `schism shrink`.
 #[derive(Args)]
-pub struct Shrink {
+pub(crate) struct Shrink {
     #[command(flatten)]
     subject: ScenarioArgs,
     /// Only where the file carries no recorded run.
@@ -49,7 +49,7 @@ pub struct Shrink {
 
 impl Shrink {
     /// Shrinks, writes the result, prints what remains.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         if self.save {
             // Before the work, not after it.
             recordings::refuse_in_ci("--save", "; use --out FILE")?;

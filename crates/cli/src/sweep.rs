@@ -37,7 +37,7 @@ const SEEDS_A_PROCESS: u64 = 50;
 
 /// Arguments of `schism sweep`.
 #[derive(Args)]
-pub struct Sweep {
+pub(crate) struct Sweep {
     #[command(flatten)]
     subject: ScenarioArgs,
     #[command(flatten)]
@@ -94,7 +94,7 @@ struct Booking<'a> {
 
 impl Sweep {
     /// Runs every seed and prints the summary.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let scenario = self.subject.load()?;
         let system = self.which.or_that_of(&scenario)?;
         let scenario = &self.sim.apply(scenario, &[system])?;

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 const MOST_SORTED: u64 = 256 << 20;
 
 /// A log that is being written.
-pub struct SweepLog {
+pub(crate) struct SweepLog {
     path: PathBuf,
     file: File,
     /// Whether the last line may have been written in part.
@@ -28,7 +28,7 @@ pub struct SweepLog {
 impl SweepLog {
     /// Begins a log. The content of an earlier sweep is kept in a file beside it; a file that another sweep is writing
     /// is refused.
-    pub fn create(path: &Path, header: &Header) -> Result<SweepLog, Failure> {
+    pub(crate) fn create(path: &Path, header: &Header) -> Result<SweepLog, Failure> {
         let refused = |error: io::Error| Failure::from(unwritten(path, &error));
         if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
             std::fs::create_dir_all(folder).map_err(refused)?;
@@ -52,7 +52,7 @@ impl SweepLog {
 
     /// Goes on with the log of a sweep that was stopped or killed, and returns what it holds; begins one if there is none.
     /// A last line that breaks off is removed.
-    pub fn resume(path: &Path, header: &Header) -> Result<(SweepLog, Log), Failure> {
+    pub(crate) fn resume(path: &Path, header: &Header) -> Result<(SweepLog, Log), Failure> {
         if !path.exists() {
             return Ok((SweepLog::create(path, header)?, Log::default()));
         }
@@ -90,7 +90,7 @@ impl SweepLog {
     }
 
     /// Logs a seed, given the line of its outcome or why there is none.
-    pub fn add(&mut self, seed: u64, line: Result<&str, &NoOutcome>) {
+    pub(crate) fn add(&mut self, seed: u64, line: Result<&str, &NoOutcome>) {
         self.is_in_order &= self.last.is_none_or(|last| last < seed);
         self.last = Some(seed);
         let written = match line {
@@ -106,7 +106,7 @@ impl SweepLog {
     }
 
     /// Puts the lines into the order of the seeds. Returns whether every line was written.
-    pub fn finish(self) -> bool {
+    pub(crate) fn finish(self) -> bool {
         if self.is_in_order || self.has_failed || !self.file.metadata().is_ok_and(is_sortable) {
             return !self.has_failed;
         }

@@ -120,7 +120,7 @@ fn is_utf8(variable: &dyn Fn(&str) -> Option<String>) -> bool {
 }
 
 /// Logs of the libraries below stay off unless the variable asks; then they go to stderr.
-pub fn start_logging() -> Result<(), Failure> {
+pub(crate) fn start_logging() -> Result<(), Failure> {
     let Ok(filter) = std::env::var(LOG) else { return Ok(()) };
     let filter: Targets =
         filter.parse().map_err(|error| Failure::Usage(format!("{LOG}={filter} is no log filter: {error}")))?;

@@ -16,7 +16,7 @@ use std::process::Command;
 
 /// The part of the work that all seeds share.
 #[derive(Serialize, Deserialize)]
-pub struct Setup {
+pub(crate) struct Setup {
     /// The scenario, as TOML.
     scenario: String,
     system: String,
@@ -27,7 +27,7 @@ pub struct Setup {
 
 /// A seed to run.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub struct Request {
+pub(crate) struct Request {
     pub seed: u64,
     /// Whether to return the recording of a violation.
     pub record: bool,
@@ -37,7 +37,7 @@ pub struct Request {
 
 /// The result of a seed that ran to its end.
 #[derive(Serialize, Deserialize)]
-pub struct Reply {
+pub(crate) struct Reply {
     /// The outcome, as a line of a log.
     pub outcome: String,
     /// The run in explicit form, as TOML.
@@ -47,7 +47,7 @@ pub struct Reply {
 }
 
 impl Setup {
-    pub fn new(scenario: &Scenario, system: System, options: &Options, memory_mb: Option<u64>) -> Setup {
+    pub(crate) fn new(scenario: &Scenario, system: System, options: &Options, memory_mb: Option<u64>) -> Setup {
         // The nodes of a program would inherit the limit, and some runtimes map far more than they use.
         let memory_mb = memory_mb.filter(|_| system.program().is_none());
         Setup {
@@ -59,7 +59,7 @@ impl Setup {
     }
 
     /// Starts a worker with a [`command`], and sends it this setup.
-    pub fn spawn(&self, command: Command, on_stderr: fn(&str)) -> Result<Worker, WorkerError> {
+    pub(crate) fn spawn(&self, command: Command, on_stderr: fn(&str)) -> Result<Worker, WorkerError> {
         let mut worker = Worker::spawn(command, on_stderr)?;
         worker.send(self);
         Ok(worker)
@@ -68,7 +68,7 @@ impl Setup {
 
 impl Request {
     /// Runs the seed in this process. The error says why the harness refused or panicked.
-    pub fn run(self, scenario: &Scenario, system: System, options: &Options) -> Result<Reply, String> {
+    pub(crate) fn run(self, scenario: &Scenario, system: System, options: &Options) -> Result<Reply, String> {
         let run = catch_unwind(AssertUnwindSafe(|| run(scenario, system, self.seed, options)));
         let run = run.map_err(|payload| said(payload.as_ref()))?.map_err(|error| error.to_string())?;
         Ok(Reply {
@@ -80,7 +80,7 @@ impl Request {
 }
 
 /// The command that starts a worker.
-pub fn command() -> Command {
+pub(crate) fn command() -> Command {
     // The program that runs now, even if a build has replaced its file meanwhile.
     let program = if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() };
     let mut command = Command::new(program.unwrap_or_else(|_| "schism".into()));
@@ -89,7 +89,7 @@ pub fn command() -> Command {
 }
 
 /// Answers requests until standard input ends.
-pub fn serve() -> Result<Exit, Failure> {
+pub(crate) fn serve() -> Result<Exit, Failure> {
     Interrupt::leave_to_parent()?;
     let setup: Setup = worker::read_setup().map_err(Failure::input)?;
     bound_memory(setup.memory_mb)?;

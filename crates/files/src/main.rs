@@ -45,7 +45,7 @@ usage: schism-files [--loss ext4|posix] [--torn SEED] FOLDER COMMAND...
         (!commands.is_empty()).then_some(Arguments { promise, torn, folder, commands })
     }
 
-    pub fn main() -> ExitCode {
+    pub(crate) fn main() -> ExitCode {
         let Some(arguments) = arguments() else {
             eprintln!("{USAGE}");
             return ExitCode::from(64);

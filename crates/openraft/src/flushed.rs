@@ -46,7 +46,7 @@ impl<C: RaftTypeConfig> Wake for Waiting<C> {
 }
 
 /// A callback that calls `then`.
-pub fn flushed<C: RaftTypeConfig>(then: impl FnOnce(io::Result<()>) + Send + 'static) -> IOFlushed<C> {
+pub(crate) fn flushed<C: RaftTypeConfig>(then: impl FnOnce(io::Result<()>) + Send + 'static) -> IOFlushed<C> {
     let (sender, receiver) = C::oneshot();
     let waiting: Arc<Waiting<C>> = Arc::new(Waiting(Mutex::new(Some((receiver, Box::new(then))))));
     waiting.look();

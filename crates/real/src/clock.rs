@@ -5,31 +5,31 @@ use schism::host::recorder::Clock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The kernel's monotonic clock, in nanoseconds since some instant before this process.
-pub fn monotonic_ns() -> u64 {
+pub(crate) fn monotonic_ns() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
 /// The time since a run has started.
 #[derive(Default)]
-pub struct RunClock {
+pub(crate) struct RunClock {
     /// When it started, by the monotonic clock; 0: it has not.
     started_ns: AtomicU64,
 }
 
 impl RunClock {
     /// The clock of a run that started at this instant of the monotonic clock.
-    pub fn started(at_ns: u64) -> RunClock {
+    pub(crate) fn started(at_ns: u64) -> RunClock {
         RunClock { started_ns: AtomicU64::new(at_ns) }
     }
 
     /// When the run started, by the monotonic clock; 0: it has not.
-    pub fn started_ns(&self) -> u64 {
+    pub(crate) fn started_ns(&self) -> u64 {
         self.started_ns.load(Ordering::Acquire)
     }
 
     /// The run starts now.
-    pub fn start(&self) {
+    pub(crate) fn start(&self) {
         self.started_ns.store(monotonic_ns(), Ordering::Release);
     }
 }

@@ -38,7 +38,7 @@ use std::sync::Arc;
 use tokio::net::TcpSocket;
 
 /// The hidden command that serves as the conductor.
-pub const ROLE: &str = "real-conductor";
+pub(crate) const ROLE: &str = "real-conductor";
 /// Where nodes keep their data: in memory that only this run's processes see, and that is gone with the last of them. A
 /// folder that every Linux has, and in which no program is.
 const DATA: &str = "/dev/shm";
@@ -47,7 +47,7 @@ const OURSELVES: &str = "/proc/self/exe";
 
 /// What is to be run.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Job {
+pub(crate) struct Job {
     /// The scenario as TOML.
     pub scenario: String,
     /// The seed.
@@ -61,7 +61,7 @@ pub struct Job {
 /// What is run as nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum SystemUnderTest {
+pub(crate) enum SystemUnderTest {
     /// Somebody else's store.
     Foreign(Box<Subject>),
     /// One of our own systems.
@@ -73,7 +73,7 @@ impl SystemUnderTest {
     ///
     /// # Errors
     /// If there is none, or the subject's file cannot be used.
-    pub fn named(name_or_path: &str) -> Result<SystemUnderTest, SubjectError> {
+    pub(crate) fn named(name_or_path: &str) -> Result<SystemUnderTest, SubjectError> {
         match name_or_path.parse() {
             Ok(system) => Ok(SystemUnderTest::Own(system)),
             Err(_) => subject::load(name_or_path).map(|subject| SystemUnderTest::Foreign(Box::new(subject))),
@@ -81,7 +81,7 @@ impl SystemUnderTest {
     }
 
     /// The name in outcomes.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         match self {
             SystemUnderTest::Foreign(subject) => &subject.name,
             SystemUnderTest::Own(system) => system.name(),
@@ -89,7 +89,7 @@ impl SystemUnderTest {
     }
 
     /// Its version.
-    pub fn release(&self) -> String {
+    pub(crate) fn release(&self) -> String {
         match self {
             SystemUnderTest::Foreign(subject) => subject.release(),
             SystemUnderTest::Own(_) => env!("CARGO_PKG_VERSION").to_owned(),
@@ -97,7 +97,7 @@ impl SystemUnderTest {
     }
 
     /// The scenario, with what is expected of this in it.
-    pub fn expected_of(&self, scenario: &Scenario) -> Scenario {
+    pub(crate) fn expected_of(&self, scenario: &Scenario) -> Scenario {
         match self {
             SystemUnderTest::Foreign(subject) => subject.expected_of(scenario),
             SystemUnderTest::Own(_) => scenario.clone(),
@@ -107,7 +107,7 @@ impl SystemUnderTest {
 
 /// What a run yields.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Findings {
+pub(crate) struct Findings {
     /// Every event, in order.
     pub events: Vec<Event>,
     /// What clients asked and were answered.
@@ -135,7 +135,7 @@ pub struct Findings {
 ///
 /// # Errors
 /// When standard input or output fails.
-pub fn serve() -> io::Result<()> {
+pub(crate) fn serve() -> io::Result<()> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
     std::thread::spawn(|| {

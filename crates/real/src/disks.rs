@@ -13,7 +13,7 @@ const SYNC: Duration = Duration::from_millis(1);
 /// What survives a power loss without a sync; the two are those of [`Promise`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
-pub enum Loss {
+pub(crate) enum Loss {
     /// What ext4 does with its defaults.
     #[default]
     Ext4,
@@ -23,7 +23,7 @@ pub enum Loss {
 
 impl Loss {
     /// The file system's word for it.
-    pub fn promise(self) -> Promise {
+    pub(crate) fn promise(self) -> Promise {
         match self {
             Loss::Ext4 => Promise::Ext4,
             Loss::Posix => Promise::Posix,
@@ -31,7 +31,7 @@ impl Loss {
     }
 
     /// What it means, after "what was not synced is lost".
-    pub fn words(self) -> &'static str {
+    pub(crate) fn words(self) -> &'static str {
         match self {
             Loss::Ext4 => "as ext4 with its defaults loses it",
             Loss::Posix => "as POSIX allows it at worst, which is more than ext4 with its defaults loses",
@@ -41,7 +41,7 @@ impl Loss {
 
 /// What became of the nodes' disks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Disks {
+pub(crate) struct Disks {
     /// What a power loss takes.
     pub loss: Loss,
     /// How often the power went at a node.
@@ -55,7 +55,7 @@ pub struct Disks {
 }
 
 /// What the active faults do to a host's disk.
-pub fn faults(active: &Active, host: HostId) -> Faults {
+pub(crate) fn faults(active: &Active, host: HostId) -> Faults {
     let DiskState { extra_ns, fails, full, loses_syncs, corrupt_ppm, torn, power_at, fails_singly: _ } =
         active.disk(host);
     Faults {

@@ -32,7 +32,7 @@ const LOOK_TIMEOUT: Duration = Duration::from_millis(300);
 const START: Duration = Duration::from_secs(120);
 
 /// Everything that takes part in a run.
-pub struct Driver<'a> {
+pub(crate) struct Driver<'a> {
     /// Hosts, links and faults.
     pub world: &'a World,
     /// What all hosts share.
@@ -58,7 +58,7 @@ impl Driver<'_> {
     ///
     /// # Errors
     /// When a process cannot be started or ends by itself otherwise, or the nodes do not get ready.
-    pub async fn run(self: Rc<Self>, clients: &Clients) -> Result<Vec<Panic>, RealError> {
+    pub(crate) async fn run(self: Rc<Self>, clients: &Clients) -> Result<Vec<Panic>, RealError> {
         self.set_disks();
         self.begin().await?;
         for node in self.world.topology.node_ids() {

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 
 /// Why there is no run.
 #[derive(Debug, thiserror::Error)]
-pub enum RealError {
+pub(crate) enum RealError {
     /// The kernel or the distribution does not let this user make namespaces.
     #[error("{0}")]
     Forbidden(String),

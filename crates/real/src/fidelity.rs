@@ -5,7 +5,7 @@ use schism::run::{Run, Verdict};
 use serde::Serialize;
 
 /// A run both ways.
-pub struct Pair {
+pub(crate) struct Pair {
     /// In the simulator.
     pub simulated: Run,
     /// On real processes.
@@ -14,7 +14,7 @@ pub struct Pair {
 
 /// What the pairs of one system under one scenario say together.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Row {
+pub(crate) struct Row {
     /// The scenario.
     pub scenario: String,
     /// The system.
@@ -39,7 +39,7 @@ pub struct Row {
 
 /// How long it took over the seeds, in milliseconds; of those that recovered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct Recovered {
+pub(crate) struct Recovered {
     /// The shortest.
     pub least: u64,
     /// Half were no longer.
@@ -68,7 +68,7 @@ const NEVER: u64 = u64::MAX;
 
 impl Row {
     /// Sums up pairs of one system under one scenario; `None` if there are none.
-    pub fn of(pairs: &[Pair]) -> Option<Row> {
+    pub(crate) fn of(pairs: &[Pair]) -> Option<Row> {
         let first = &pairs.first()?.real.outcome;
         let latencies = |side: fn(&Pair) -> &Run| -> Vec<u64> {
             let mut all: Vec<u64> = pairs.iter().flat_map(|pair| latencies(&side(pair).history)).collect();

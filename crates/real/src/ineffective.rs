@@ -7,7 +7,7 @@ use schism::sim::World;
 use schism::trace::MessageKind;
 
 /// Why each fault of a world that cannot act on real processes cannot. `is_ours`: the nodes are those of our own systems.
-pub fn reasons(world: &World, is_ours: bool) -> Vec<Ineffective> {
+pub(crate) fn reasons(world: &World, is_ours: bool) -> Vec<Ineffective> {
     let mut reasons = Vec::new();
     for fault in &world.schedule.faults {
         let name = fault.kind.name();
@@ -28,7 +28,7 @@ pub fn reasons(world: &World, is_ours: bool) -> Vec<Ineffective> {
 
 /// The [`reasons`] that make a run inconclusive, and those that do not. A nemesis knows nothing of real processes: what it has
 /// drawn and cannot act is no reason to doubt the run if something else could; a fault that the scenario names itself is.
-pub fn doubts(scenario: &Scenario, world: &World, is_ours: bool) -> (Vec<Ineffective>, Vec<Ineffective>) {
+pub(crate) fn doubts(scenario: &Scenario, world: &World, is_ours: bool) -> (Vec<Ineffective>, Vec<Ineffective>) {
     let reasons = reasons(world, is_ours);
     let can_any = reasons.len() < world.schedule.faults.len();
     let is_named = |reason: &Ineffective| scenario.faults.iter().any(|fault| fault.kind.name() == reason.kind);

@@ -15,12 +15,12 @@ use tun_rs::{DeviceBuilder, SyncDevice};
 /// The name of the device in each namespace.
 const DEVICE: &str = "eth0";
 /// The longest packet in bytes, as on an Ethernet.
-pub const MTU: u16 = 1500;
+pub(crate) const MTU: u16 = 1500;
 /// The length of the network's prefix: every host is on the link.
 const PREFIX: u8 = 16;
 
 /// The network namespaces of all hosts, by host; the world has none.
-pub struct Networks {
+pub(crate) struct Networks {
     home: File,
     hosts: Vec<File>,
 }
@@ -30,7 +30,7 @@ impl Networks {
     ///
     /// # Errors
     /// When the kernel refuses a namespace or a device.
-    pub fn new(hosts: usize) -> io::Result<(Networks, Vec<SyncDevice>)> {
+    pub(crate) fn new(hosts: usize) -> io::Result<(Networks, Vec<SyncDevice>)> {
         let mut networks = Networks { home: File::open("/proc/self/ns/net")?, hosts: Vec::new() };
         let mut devices = Vec::new();
         for id in (1..=hosts as u16).map(HostId) {
@@ -50,7 +50,7 @@ impl Networks {
     ///
     /// # Panics
     /// If the thread cannot return: what it did next would act on another host.
-    pub fn within<T>(&self, host: HostId, task: impl FnOnce() -> T) -> io::Result<T> {
+    pub(crate) fn within<T>(&self, host: HostId, task: impl FnOnce() -> T) -> io::Result<T> {
         setns(&self.hosts[host.index() - 1], CloneFlags::CLONE_NEWNET)?;
         let done = task();
         setns(&self.home, CloneFlags::CLONE_NEWNET).expect("a thread may return to its own namespace");
@@ -61,7 +61,7 @@ impl Networks {
     ///
     /// # Errors
     /// As `connect(2)`.
-    pub async fn dial(&self, from: HostId, to: HostId, port: u16) -> io::Result<TcpStream> {
+    pub(crate) async fn dial(&self, from: HostId, to: HostId, port: u16) -> io::Result<TcpStream> {
         let socket = self.within(from, TcpSocket::new_v4)??;
         socket.set_nodelay(true)?;
         socket.connect((address(to), port).into()).await

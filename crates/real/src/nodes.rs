@@ -29,7 +29,7 @@ const RESTART_NS: u64 = 1_000_000_000;
 const WAIT: Duration = Duration::from_micros(200);
 
 /// Why a node's processes do not run.
-pub struct Ended {
+pub(crate) struct Ended {
     /// In words.
     pub why: String,
     /// What a node of our own said when it panicked, if that is why.
@@ -44,7 +44,7 @@ impl From<String> for Ended {
 
 /// What there is to say of a node that runs.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Tended {
+pub(crate) struct Tended {
     /// It ended by itself, with these last words, and will be started again.
     pub ended: Option<String>,
     /// It has synced its disk for the first time since its start.
@@ -54,10 +54,10 @@ pub struct Tended {
 }
 
 /// Takes what a node's process writes to standard output, if that is events.
-pub type Listener = Arc<dyn Fn(ChildStdout)>;
+pub(crate) type Listener = Arc<dyn Fn(ChildStdout)>;
 
 /// The processes of one node.
-pub struct Node {
+pub(crate) struct Node {
     host: HostId,
     folder: PathBuf,
     lines: Vec<Line>,
@@ -78,7 +78,7 @@ impl Node {
     ///
     /// # Errors
     /// When its files cannot be written, or the disk cannot be mounted.
-    pub fn new(
+    pub(crate) fn new(
         host: HostId,
         folder: &str,
         lines: Vec<Line>,
@@ -98,7 +98,7 @@ impl Node {
     }
 
     /// Plans the start of all processes; [`Node::tend`] starts each when its time has come.
-    pub fn start(&mut self) {
+    pub(crate) fn start(&mut self) {
         self.start_at(monotonic_ns());
     }
 
@@ -113,7 +113,7 @@ impl Node {
     /// # Errors
     /// When a process cannot be started, or has ended by itself; with its last words. During a run on disks that break it is
     /// started again instead.
-    pub fn tend(&mut self, networks: &Arc<Networks>, has_begun: bool) -> Result<Tended, Ended> {
+    pub(crate) fn tend(&mut self, networks: &Arc<Networks>, has_begun: bool) -> Result<Tended, Ended> {
         let now_ns = monotonic_ns();
         let due: Vec<usize> =
             self.waiting.extract_if(.., |(at_ns, _)| *at_ns <= now_ns).map(|(_, line)| line).collect();
@@ -156,7 +156,7 @@ impl Node {
     }
 
     /// Kills all processes, as by `kill -9`. What they have written stays.
-    pub fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.waiting.clear();
         self.signal(Signal::SIGKILL);
         for (_, mut child) in self.running.drain(..) {
@@ -169,7 +169,7 @@ impl Node {
     }
 
     /// Kills all processes, and takes the power from the disk. Returns what is lost, drawn from `seed` if the disk tears.
-    pub fn power_off(&mut self, seed: u64) -> Lost {
+    pub(crate) fn power_off(&mut self, seed: u64) -> Lost {
         // First of all: what they do from now on must not count.
         self.signal(Signal::SIGKILL);
         let lost = self.disk.as_mut().map(|disk| disk.power_off(seed));
@@ -178,29 +178,29 @@ impl Node {
     }
 
     /// Whether the power went at an operation of the disk, and nobody has acted on it yet.
-    pub fn has_struck(&self) -> bool {
+    pub(crate) fn has_struck(&self) -> bool {
         self.disk.as_ref().is_some_and(|disk| disk.files().is_off())
     }
 
     /// All that is on its disk is durable.
-    pub fn settle(&self) {
+    pub(crate) fn settle(&self) {
         self.disk.iter().for_each(|disk| disk.files().sync_all());
     }
 
     /// Other faults of its disk than before hold from now on.
-    pub fn set_faults(&self, faults: Faults) {
+    pub(crate) fn set_faults(&self, faults: Faults) {
         if let Some(disk) = &self.disk {
             disk.files().set_faults(faults);
         }
     }
 
     /// Stops all processes where they are.
-    pub fn pause(&self) {
+    pub(crate) fn pause(&self) {
         self.signal(Signal::SIGSTOP);
     }
 
     /// Lets them go on.
-    pub fn resume(&self) {
+    pub(crate) fn resume(&self) {
         self.signal(Signal::SIGCONT);
     }
 
@@ -234,7 +234,7 @@ fn spawn(line: &Line, folder: &Path, output: File) -> io::Result<Child> {
 }
 
 /// The end of a file.
-pub fn last_lines(file: &Path) -> String {
+pub(crate) fn last_lines(file: &Path) -> String {
     let text = fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().collect();

@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::net::TcpSocket;
 
 /// The hidden command that serves as a node.
-pub const ROLE: &str = "real-node";
+pub(crate) const ROLE: &str = "real-node";
 /// How often a node's process looks whether one of its tasks has panicked.
 const LOOK: Duration = Duration::from_millis(10);
 /// The exit code of a node whose task has panicked, or its main thread.
@@ -29,7 +29,7 @@ const LAST_WORDS: &str = "schism: the node panicked: ";
 
 /// What a node's process is told.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct NodeConfig {
+pub(crate) struct NodeConfig {
     /// The scenario as TOML.
     pub scenario: String,
     /// The seed.
@@ -48,7 +48,7 @@ pub struct NodeConfig {
 ///
 /// # Errors
 /// When there is none, or the process of the node ends.
-pub fn serve() -> io::Result<()> {
+pub(crate) fn serve() -> io::Result<()> {
     let mut text = String::new();
     io::stdin().lock().read_to_string(&mut text)?;
     let config: NodeConfig = serde_json::from_str(&text)?;
@@ -100,7 +100,7 @@ fn write_event(event: &Event) {
 }
 
 /// Reads the events that a node's process writes, until it ends.
-pub fn read_events(output: &mut impl Read, mut each: impl FnMut(&Event)) {
+pub(crate) fn read_events(output: &mut impl Read, mut each: impl FnMut(&Event)) {
     let mut length = [0; 4];
     while output.read_exact(&mut length).is_ok() {
         let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
@@ -113,7 +113,7 @@ pub fn read_events(output: &mut impl Read, mut each: impl FnMut(&Event)) {
 }
 
 /// One of our systems as its clients see it: what its nodes hold is in other processes.
-pub struct OwnCluster(pub Arc<dyn Cluster>);
+pub(crate) struct OwnCluster(pub Arc<dyn Cluster>);
 
 impl Cluster for OwnCluster {
     fn process(&self, _host: Host) -> Process {

@@ -9,7 +9,7 @@ use schism::run::{Judge, Judged};
 use std::collections::BTreeSet;
 
 /// Judges by the model of `schism check --model queue`, and names every item that is lost, where that finds the first.
-pub struct QueueJudge;
+pub(crate) struct QueueJudge;
 
 impl Judge for QueueJudge {
     fn judge(&self, history: &History, budget: Budget) -> Judged {

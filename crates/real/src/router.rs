@@ -52,7 +52,7 @@ struct Table {
 }
 
 /// Routes the packets of a run.
-pub struct Router {
+pub(crate) struct Router {
     hosts: usize,
     fabric: Arc<Fabric>,
     /// Host 1 first.
@@ -65,7 +65,7 @@ pub struct Router {
 
 /// How the router kept its own time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Punctuality {
+pub(crate) struct Punctuality {
     /// Packets that it delivered.
     pub packets: u64,
     /// By how many nanoseconds half of them were delivered after their time, at most.
@@ -79,7 +79,7 @@ impl Router {
     ///
     /// # Errors
     /// When the kernel has no timer left.
-    pub fn new(fabric: Arc<Fabric>, devices: Vec<SyncDevice>, latency_ns: &[u64]) -> io::Result<Arc<Router>> {
+    pub(crate) fn new(fabric: Arc<Fabric>, devices: Vec<SyncDevice>, latency_ns: &[u64]) -> io::Result<Arc<Router>> {
         let links: Vec<Link<Packet>> = latency_ns.iter().map(|latency_ns| Link::new(*latency_ns)).collect();
         let noted = vec![u64::MAX; links.len()];
         let table = Table { links, due: BinaryHeap::new(), noted, late_ns: Vec::new() };
@@ -98,7 +98,7 @@ impl Router {
     ///
     /// # Errors
     /// When a device fails.
-    pub fn run(&self) -> io::Result<()> {
+    pub(crate) fn run(&self) -> io::Result<()> {
         let sources = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         for (device, host) in self.devices.iter().zip(1..) {
             epoll::add(&sources, device, EventData::new_u64(host), EventFlags::IN)?;
@@ -142,7 +142,7 @@ impl Router {
     }
 
     /// The active faults have changed: informs the links.
-    pub fn changed(&self) {
+    pub(crate) fn changed(&self) {
         let hosts = || (0..self.hosts as u16).map(HostId);
         for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
             let state = self.fabric.with_active(|active| active.link(from, to));
@@ -153,7 +153,7 @@ impl Router {
     }
 
     /// Ends [`Router::run`], and tells how punctual it was.
-    pub fn stop(&self) -> Punctuality {
+    pub(crate) fn stop(&self) -> Punctuality {
         self.is_over.store(true, Ordering::Release);
         let _ = rustix::io::write(&self.bell, &1u64.to_ne_bytes());
         let mut late_ns = std::mem::take(&mut self.table().late_ns);

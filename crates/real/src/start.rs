@@ -23,7 +23,7 @@ use std::process::{Child, Stdio};
 use std::sync::Arc;
 
 /// A run on real processes.
-pub struct Real {
+pub(crate) struct Real {
     /// The run, as any other.
     pub run: Run,
     /// How the router kept time.
@@ -39,7 +39,7 @@ pub struct Real {
 ///
 /// # Errors
 /// See [`RealError`].
-pub fn run(
+pub(crate) fn run(
     scenario: &Scenario,
     what: &SystemUnderTest,
     seed: u64,

@@ -16,7 +16,7 @@ const VERSION: u32 = 1;
 /// What is run as a node, and what it speaks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Subject {
+pub(crate) struct Subject {
     /// The version of the format: 1.
     pub version: u32,
     /// The name in outcomes.
@@ -52,7 +52,7 @@ pub struct Subject {
 /// What a store speaks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "speaks", rename_all = "snake_case", deny_unknown_fields)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// etcd's version 3, through its JSON gateway.
     Etcd {
         /// Its port for clients.
@@ -79,7 +79,7 @@ pub enum Protocol {
 /// A client program that reads operations and writes their outcomes as JSON lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AdapterConfig {
+pub(crate) struct AdapterConfig {
     /// The program and its arguments.
     pub command: Vec<String>,
     /// The command that installs its dependencies. It is quoted if the adapter does not start.
@@ -99,7 +99,7 @@ pub struct AdapterConfig {
 /// The data type that a store implements.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Model {
+pub(crate) enum Model {
     /// Keys with get, put, delete and compare-and-set.
     #[default]
     Kv,
@@ -109,7 +109,7 @@ pub enum Model {
 
 impl Protocol {
     /// The session timeout, if clients contend for a lock.
-    pub fn lock_session(&self) -> Option<Duration> {
+    pub(crate) fn lock_session(&self) -> Option<Duration> {
         match self {
             Protocol::Etcd { lock_session_ms, .. } | Protocol::Adapter(AdapterConfig { lock_session_ms, .. }) => {
                 lock_session_ms.map(Duration::from_millis)
@@ -122,7 +122,7 @@ impl Protocol {
 /// The node on which a store starts as primary.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Start {
+pub(crate) enum Start {
     /// The first node of the site with the most nodes; of several such sites, the first.
     #[default]
     LargestSite,
@@ -133,7 +133,7 @@ pub enum Start {
 /// A process of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Program {
+pub(crate) struct Program {
     /// The program and its arguments, with placeholders in braces.
     pub command: Vec<String>,
     /// Further arguments on nodes that do not start as primary.
@@ -150,7 +150,7 @@ pub struct Program {
 /// A subject that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{file}: {problem}")]
-pub struct SubjectError {
+pub(crate) struct SubjectError {
     /// The file's name.
     pub file: String,
     /// What is wrong with it, and what is allowed.
@@ -169,7 +169,7 @@ const EMBEDDED: &[(&str, &str)] = embed!("subjects", ".toml":
 ///
 /// # Errors
 /// If there is neither, or the file cannot be used.
-pub fn load(name_or_path: &str) -> Result<Subject, SubjectError> {
+pub(crate) fn load(name_or_path: &str) -> Result<Subject, SubjectError> {
     if let Some((name, text)) = EMBEDDED.iter().find(|(name, _)| *name == name_or_path) {
         return Subject::parse(&format!("{name}.toml"), text);
     }
@@ -196,7 +196,7 @@ impl Subject {
     ///
     /// # Errors
     /// If it is no TOML, has another version, or names a placeholder that does not exist.
-    pub fn parse(file: &str, text: &str) -> Result<Subject, SubjectError> {
+    pub(crate) fn parse(file: &str, text: &str) -> Result<Subject, SubjectError> {
         let refused = |problem: String| SubjectError { file: file.to_owned(), problem };
         let subject: Subject =
             toml::from_str(text).map_err(|error| refused(error.to_string().trim_end().to_owned()))?;
@@ -237,7 +237,7 @@ impl Subject {
     }
 
     /// What its program says of its version, up to the first word with a digit.
-    pub fn release(&self) -> String {
+    pub(crate) fn release(&self) -> String {
         let default = [self.process[0].command[0].clone(), "--version".to_owned()];
         let command = if self.version_from.is_empty() { &default[..] } else { &self.version_from };
         let said =
@@ -249,7 +249,7 @@ impl Subject {
     }
 
     /// The scenario, with the time-out of this subject and what is expected of it.
-    pub fn expected_of(&self, scenario: &Scenario) -> Scenario {
+    pub(crate) fn expected_of(&self, scenario: &Scenario) -> Scenario {
         let mut scenario = scenario.clone();
         let timing = &mut scenario.timing;
         timing.election_max_ms = self.election_ms.unwrap_or(timing.election_max_ms).max(timing.election_min_ms);
@@ -287,7 +287,7 @@ fn fill(text: &str, value: &dyn Fn(&str) -> Option<String>) -> Result<String, St
 
 /// Where a subject's nodes are, and what they are told.
 #[derive(Debug, Clone)]
-pub struct Layout {
+pub(crate) struct Layout {
     nodes: Vec<HostId>,
     /// The node that starts as primary.
     pub first: HostId,
@@ -299,7 +299,7 @@ pub struct Layout {
 
 /// A process, ready to be started.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Line {
+pub(crate) struct Line {
     /// The program and its arguments.
     pub command: Vec<String>,
     /// How many milliseconds after the node's start it starts.
@@ -316,7 +316,7 @@ impl Layout {
         ["node", "number", "address", "data", "first", "quorum", "heartbeat_ms", "election_ms", "takeover_ms"];
 
     /// The layout of a scenario, with the nodes' data folders in the folder `data`.
-    pub fn of(scenario: &Scenario, topology: &Topology, starts_on: Start, data: &str) -> Layout {
+    pub(crate) fn of(scenario: &Scenario, topology: &Topology, starts_on: Start, data: &str) -> Layout {
         let sites = topology.sites.iter().filter(|site| !site.nodes.is_empty());
         let site = match starts_on {
             Start::LargestSite => sites.rev().max_by_key(|site| site.nodes.len()),
@@ -333,7 +333,7 @@ impl Layout {
     }
 
     /// The data folder of a node.
-    pub fn folder(&self, node: HostId) -> String {
+    pub(crate) fn folder(&self, node: HostId) -> String {
         format!("{}/{node}", self.data)
     }
 
@@ -356,7 +356,7 @@ impl Layout {
     ///
     /// # Panics
     /// If the subject was not checked.
-    pub fn lines(&self, subject: &Subject, node: HostId) -> Vec<Line> {
+    pub(crate) fn lines(&self, subject: &Subject, node: HostId) -> Vec<Line> {
         let list = |text: &String| {
             let one = |node: &HostId| fill(text, &|name| self.value(*node, name)).expect("the subject was checked");
             self.nodes.iter().map(one).collect::<Vec<_>>().join(",")

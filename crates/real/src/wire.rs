@@ -34,10 +34,10 @@ const MOST_BYTES: u32 = 64 << 20;
 const BACKLOG: u32 = 64;
 
 /// Opens a socket in the network of a host.
-pub type Open = Box<dyn Fn(HostId) -> io::Result<TcpSocket> + Send + Sync>;
+pub(crate) type Open = Box<dyn Fn(HostId) -> io::Result<TcpSocket> + Send + Sync>;
 
 /// Calls over TCP.
-pub struct Tcp {
+pub(crate) struct Tcp {
     open: Open,
     next_call: AtomicU64,
     peers: Mutex<BTreeMap<(HostId, HostId), Arc<Peer>>>,
@@ -104,7 +104,7 @@ impl Drop for Forget<'_> {
 
 impl Tcp {
     /// Calls over sockets that `open` opens.
-    pub fn new(open: Open) -> Tcp {
+    pub(crate) fn new(open: Open) -> Tcp {
         Tcp { open, next_call: AtomicU64::new(1), peers: Mutex::default() }
     }
 

@@ -10,7 +10,7 @@ use schism_viewer::style::{count, seconds};
 use std::cmp::Reverse;
 
 /// The header and one card per run.
-pub fn strip(runs: &[Run], comparison: Option<&Comparison>, command: &str) -> String {
+pub(crate) fn strip(runs: &[Run], comparison: Option<&Comparison>, command: &str) -> String {
     let Some(first) = runs.first() else { return String::new() };
     let (scenario, outcome) = (&first.scenario, &first.outcome);
     let cards: String = runs.iter().map(card).collect();

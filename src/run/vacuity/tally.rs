@@ -45,7 +45,7 @@ pub(crate) struct Tally {
 
 impl Tally {
     /// Adds a seed without failures.
-    pub fn add(&mut self, seed: u64, reasons: &[Reason]) {
+    pub(crate) fn add(&mut self, seed: u64, reasons: &[Reason]) {
         self.seeds += 1;
         for reason in reasons.iter().filter(|reason| reason.what.depends_on_seed()) {
             self.luck.entry(reason.what).or_insert_with(|| (0, seed, reason.why.clone())).0 += 1;
@@ -56,7 +56,7 @@ impl Tally {
 
     /// Returns the seeds that fail the test under `policy`, if any. `is_whole` says whether all seeds of the test were run: a
     /// subset need not meet every requirement.
-    pub fn shortfall(&self, policy: Inconclusive, is_whole: bool) -> Option<Shortfall> {
+    pub(crate) fn shortfall(&self, policy: Inconclusive, is_whole: bool) -> Option<Shortfall> {
         let (count, seeds) = (self.own.len() as u64, self.seeds);
         let tolerated = match policy {
             Inconclusive::Fail => 0,
@@ -72,7 +72,7 @@ impl Tally {
     }
 
     /// The remark about a test that passes although some seeds prove nothing.
-    pub fn note(&self) -> Option<String> {
+    pub(crate) fn note(&self) -> Option<String> {
         let (seed, why) = self.own.first()?;
         Some(format!("{} of {} seeds prove nothing; seed {seed}: {why}", self.own.len(), self.seeds))
     }

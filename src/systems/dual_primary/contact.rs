@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// What a process knows about one peer.
 #[derive(Debug, Clone, Default)]
-pub struct Peer {
+pub(crate) struct Peer {
     /// When anything last arrived from it.
     pub heard_ns: u64,
     /// When it last answered a call of this node: an answer proves both directions.
@@ -25,14 +25,14 @@ pub struct Peer {
 
 impl Peer {
     /// Whether it needs a full exchange before it can be sent updates from the journal.
-    pub fn needs_exchange(&self) -> bool {
+    pub(crate) fn needs_exchange(&self) -> bool {
         self.exchange_done < self.exchange_wanted
     }
 }
 
 /// All peers of a process, and the updates that are on their way to them.
 #[derive(Debug)]
-pub struct Contacts {
+pub(crate) struct Contacts {
     peers: BTreeMap<HostId, Peer>,
     silence_ns: u64,
     exchanges: u64,
@@ -43,7 +43,7 @@ pub struct Contacts {
 
 impl Contacts {
     /// Contacts in which every peer counts as just heard and needs a full exchange.
-    pub fn new(peers: impl Iterator<Item = HostId>, silence_ns: u64, now_ns: u64) -> Contacts {
+    pub(crate) fn new(peers: impl Iterator<Item = HostId>, silence_ns: u64, now_ns: u64) -> Contacts {
         let peers = peers.map(|peer| (peer, Peer::default())).collect();
         let mut contacts = Contacts { peers, silence_ns, exchanges: 0, journal: VecDeque::new(), base: 0 };
         contacts.start_over(now_ns);
@@ -51,7 +51,7 @@ impl Contacts {
     }
 
     /// Resets to the state at a process's start: no peer is presumed dead yet, and all need a full exchange.
-    pub fn start_over(&mut self, now_ns: u64) {
+    pub(crate) fn start_over(&mut self, now_ns: u64) {
         for peer in self.peers.values_mut() {
             (peer.heard_ns, peer.answered_ns) = (now_ns, now_ns);
         }
@@ -59,17 +59,17 @@ impl Contacts {
     }
 
     /// The state of a peer; `None` for a host that is not a peer (a client).
-    pub fn peer(&self, peer: HostId) -> Option<&Peer> {
+    pub(crate) fn peer(&self, peer: HostId) -> Option<&Peer> {
         self.peers.get(&peer)
     }
 
     /// Whether a host is a peer.
-    pub fn is_peer(&self, host: HostId) -> bool {
+    pub(crate) fn is_peer(&self, host: HostId) -> bool {
         self.peers.contains_key(&host)
     }
 
     /// Something arrived from `peer`. A peer that comes back after a silence needs a full exchange.
-    pub fn heard(&mut self, peer: HostId, now_ns: u64) {
+    pub(crate) fn heard(&mut self, peer: HostId, now_ns: u64) {
         let silence_ns = self.silence_ns;
         let Some(contact) = self.peers.get_mut(&peer) else { return };
         let was_silent = now_ns.saturating_sub(contact.heard_ns) >= silence_ns;
@@ -80,7 +80,7 @@ impl Contacts {
     }
 
     /// `peer` answered a call.
-    pub fn answered(&mut self, peer: HostId, now_ns: u64) {
+    pub(crate) fn answered(&mut self, peer: HostId, now_ns: u64) {
         self.heard(peer, now_ns);
         let silence_ns = self.silence_ns;
         let Some(contact) = self.peers.get_mut(&peer) else { return };
@@ -92,24 +92,24 @@ impl Contacts {
     }
 
     /// What `peer` reports about itself.
-    pub fn set_joined(&mut self, peer: HostId, joined: bool) {
+    pub(crate) fn set_joined(&mut self, peer: HostId, joined: bool) {
         if let Some(contact) = self.peers.get_mut(&peer) {
             contact.joined = joined;
         }
     }
 
     /// Whether `peer` was heard from lately.
-    pub fn is_heard(&self, peer: HostId, now_ns: u64) -> bool {
+    pub(crate) fn is_heard(&self, peer: HostId, now_ns: u64) -> bool {
         self.peers.get(&peer).is_some_and(|peer| now_ns.saturating_sub(peer.heard_ns) < self.silence_ns)
     }
 
     /// Whether `peer` has answered lately.
-    pub fn answers(&self, peer: HostId, now_ns: u64) -> bool {
+    pub(crate) fn answers(&self, peer: HostId, now_ns: u64) -> bool {
         self.peers.get(&peer).is_some_and(|peer| now_ns.saturating_sub(peer.answered_ns) < self.silence_ns)
     }
 
     /// Requests a full exchange with every peer; returns its number.
-    pub fn exchange_with_all(&mut self) -> u64 {
+    pub(crate) fn exchange_with_all(&mut self) -> u64 {
         self.exchanges += 1;
         for peer in self.peers.values_mut() {
             peer.exchange_wanted = self.exchanges;
@@ -118,7 +118,7 @@ impl Contacts {
     }
 
     /// Requests a full exchange with one peer; returns its number.
-    pub fn exchange_with(&mut self, peer: HostId) -> u64 {
+    pub(crate) fn exchange_with(&mut self, peer: HostId) -> u64 {
         self.exchanges += 1;
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.exchange_wanted = self.exchanges;
@@ -127,12 +127,12 @@ impl Contacts {
     }
 
     /// Whether every peer has completed the exchanges requested of it.
-    pub fn all_exchanged(&self) -> bool {
+    pub(crate) fn all_exchanged(&self) -> bool {
         self.peers.values().all(|peer| !peer.needs_exchange())
     }
 
     /// Begins an exchange with `peer`, of the state as it is now; returns its number.
-    pub fn begin_exchange(&mut self, peer: HostId) -> u64 {
+    pub(crate) fn begin_exchange(&mut self, peer: HostId) -> u64 {
         let end = self.end();
         let Some(peer) = self.peers.get_mut(&peer) else { return 0 };
         peer.exchanging = true;
@@ -141,7 +141,7 @@ impl Contacts {
     }
 
     /// Ends the exchange with this number.
-    pub fn end_exchange(&mut self, peer: HostId, number: u64, succeeded: bool) {
+    pub(crate) fn end_exchange(&mut self, peer: HostId, number: u64, succeeded: bool) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         peer.exchanging = false;
         if succeeded {
@@ -150,17 +150,17 @@ impl Contacts {
     }
 
     /// Queues an update for every peer.
-    pub fn push(&mut self, update: Update) {
+    pub(crate) fn push(&mut self, update: Update) {
         self.journal.push_back(update);
     }
 
     /// The number after the last update pushed.
-    pub fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.base + self.journal.len() as u64
     }
 
     /// At most `limit` updates that `peer` has not acknowledged, and the number after the last of them.
-    pub fn pending(&self, peer: HostId, limit: usize) -> (Vec<Update>, u64) {
+    pub(crate) fn pending(&self, peer: HostId, limit: usize) -> (Vec<Update>, u64) {
         let from = self.peers.get(&peer).map_or(self.end(), |peer| peer.acked).max(self.base);
         let skip = (from - self.base) as usize;
         let updates: Vec<Update> = self.journal.iter().skip(skip).take(limit).copied().collect();
@@ -169,7 +169,7 @@ impl Contacts {
     }
 
     /// `peer` has acknowledged everything before `upto`. Updates that every peer has acknowledged are dropped.
-    pub fn acked(&mut self, peer: HostId, upto: u64) {
+    pub(crate) fn acked(&mut self, peer: HostId, upto: u64) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.acked = peer.acked.max(upto);
         }

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 
 /// What survives the process; every completed write counts as synced.
 #[derive(Debug)]
-pub struct Disk {
+pub(crate) struct Disk {
     /// The data.
     pub replica: Replica,
     /// The holder of each shard, as far as this node knows.
@@ -28,7 +28,7 @@ pub struct Disk {
 
 impl Disk {
     /// The disk of a node that has never run: every shard is held by the first node in its line.
-    pub fn blank(layout: &Layout) -> Disk {
+    pub(crate) fn blank(layout: &Layout) -> Disk {
         let first = |shard| Claim { term: 0, holder: layout.line(shard).next().expect("a home site has nodes") };
         Disk { replica: Replica::default(), claims: layout.shards().map(first).collect() }
     }
@@ -63,7 +63,7 @@ pub(super) struct Node {
 
 impl Node {
     /// Runs a process until it is killed.
-    pub async fn run(host: Host, layout: Arc<Layout>, disk: Arc<Mutex<Disk>>) {
+    pub(crate) async fn run(host: Host, layout: Arc<Layout>, disk: Arc<Mutex<Disk>>) {
         let now_ns = host.local_ns();
         let silence_ns = layout.takeover_after.as_nanos() as u64;
         let shards = layout.shards().count();
@@ -90,12 +90,12 @@ impl Node {
     }
 
     /// This node.
-    pub fn id(&self) -> HostId {
+    pub(crate) fn id(&self) -> HostId {
         self.host.id()
     }
 
     /// The holder of a shard, as far as this node knows.
-    pub fn claim(&self, shard: u16) -> Claim {
+    pub(crate) fn claim(&self, shard: u16) -> Claim {
         lock(&self.disk).claims[usize::from(shard)]
     }
 
@@ -116,7 +116,7 @@ impl Node {
     }
 
     /// How long the process may go without a beat before it must distrust what it knows.
-    pub fn longest_standstill(&self) -> Duration {
+    pub(crate) fn longest_standstill(&self) -> Duration {
         self.layout.heartbeat + self.layout.takeover_after / 2
     }
 
@@ -143,7 +143,7 @@ impl Node {
     }
 
     /// What this node reports about itself to `peer`.
-    pub fn pulse(&self, peer: HostId) -> Pulse {
+    pub(crate) fn pulse(&self, peer: HostId) -> Pulse {
         let concerns = |claim: &Claim| claim.holder == self.id() || claim.holder == peer;
         let disk = lock(&self.disk);
         let claims = self.layout.shards().map(|shard| (shard, disk.claims[usize::from(shard)]));
@@ -177,7 +177,7 @@ impl Node {
     }
 
     /// Merges updates; returns those that were news.
-    pub fn merge(&self, updates: &[Update]) -> Vec<Update> {
+    pub(crate) fn merge(&self, updates: &[Update]) -> Vec<Update> {
         let mut disk = lock(&self.disk);
         let news: Vec<Update> = updates.iter().filter_map(|update| disk.replica.merge(update)).collect();
         for (key, record) in news.iter().filter_map(|update| update.write) {
@@ -187,7 +187,7 @@ impl Node {
     }
 
     /// Merges a whole state. What was news here is passed on: it may be news elsewhere too if its author has died.
-    pub fn merge_and_pass_on(&self, updates: &[Update]) {
+    pub(crate) fn merge_and_pass_on(&self, updates: &[Update]) {
         let news = self.merge(updates);
         let contacts = &mut self.memory.borrow_mut().contacts;
         news.into_iter().for_each(|update| contacts.push(update));

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Orders writes: the clock of the node that served it, which never falls behind a version it has seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Version {
+pub(crate) struct Version {
     /// Nanoseconds, or one more than the highest stamp seen.
     pub stamp: u64,
     /// The node; breaks ties.
@@ -19,7 +19,7 @@ pub struct Version {
 
 /// The latest write of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub(crate) struct Record {
     /// The value; `None` is a tombstone.
     pub value: Option<Value>,
     /// When it was written.
@@ -30,7 +30,7 @@ pub struct Record {
 
 /// What replicas send each other: a write, a session's progress, or (usually) both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Update {
+pub(crate) struct Update {
     /// A key's record.
     pub write: Option<(Key, Record)>,
     /// A session's last command.
@@ -39,7 +39,7 @@ pub struct Update {
 
 /// One node's copy of everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Replica {
+pub(crate) struct Replica {
     records: BTreeMap<Key, Record>,
     sessions: BTreeMap<u64, Session>,
     /// The highest stamp seen.
@@ -48,17 +48,17 @@ pub struct Replica {
 
 impl Replica {
     /// The value of a key.
-    pub fn get(&self, key: Key) -> Option<Value> {
+    pub(crate) fn get(&self, key: Key) -> Option<Value> {
         self.records.get(&key).and_then(|record| record.value)
     }
 
     /// All keys that have a value.
-    pub fn values(&self) -> BTreeMap<Key, Value> {
+    pub(crate) fn values(&self) -> BTreeMap<Key, Value> {
         self.records.iter().filter_map(|(key, record)| Some((*key, record.value?))).collect()
     }
 
     /// Applies a write command exactly once, at `now_ns` on `node`. Also returns the update to replicate, if any.
-    pub fn apply(&mut self, command: &Command, now_ns: u64, node: HostId) -> (Applied, Option<Update>) {
+    pub(crate) fn apply(&mut self, command: &Command, now_ns: u64, node: HostId) -> (Applied, Option<Update>) {
         let tag = command.tag;
         match self.sessions.get(&tag.session) {
             Some(session) if session.last == tag.sequence => return (Applied::Repeated(session.outcome), None),
@@ -85,7 +85,7 @@ impl Replica {
     }
 
     /// Merges an update; returns the part that was news, if any.
-    pub fn merge(&mut self, update: &Update) -> Option<Update> {
+    pub(crate) fn merge(&mut self, update: &Update) -> Option<Update> {
         let write = update.write.filter(|(key, record)| {
             self.clock = self.clock.max(record.version.stamp);
             self.records.get(key).is_none_or(|known| known.version < record.version)
@@ -98,7 +98,7 @@ impl Replica {
     }
 
     /// The whole state, as updates.
-    pub fn everything(&self) -> Vec<Update> {
+    pub(crate) fn everything(&self) -> Vec<Update> {
         let writes = self.records.iter().map(|(key, record)| Update { write: Some((*key, *record)), session: None });
         let sessions = self.sessions.iter().map(|(id, session)| Update { write: None, session: Some((*id, *session)) });
         writes.chain(sessions).collect()

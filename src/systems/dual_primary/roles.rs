@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 impl Node {
     /// The term in which this node serves a shard now, if it does.
-    pub fn serves(&self, shard: u16) -> Option<u64> {
+    pub(crate) fn serves(&self, shard: u16) -> Option<u64> {
         let claim = self.claim(shard);
         let memory = self.memory.borrow();
         let now_ns = self.host.local_ns();
@@ -31,12 +31,12 @@ impl Node {
     }
 
     /// The other nodes of this site.
-    pub fn neighbours(&self) -> impl Iterator<Item = HostId> + '_ {
+    pub(crate) fn neighbours(&self) -> impl Iterator<Item = HostId> + '_ {
         self.layout.peers(self.id()).filter(|peer| self.layout.are_neighbours(*peer, self.id()))
     }
 
     /// Processes what `peer` reports about itself.
-    pub fn take_pulse(self: &Rc<Self>, peer: HostId, pulse: &Pulse) {
+    pub(crate) fn take_pulse(self: &Rc<Self>, peer: HostId, pulse: &Pulse) {
         self.memory.borrow_mut().contacts.set_joined(peer, pulse.joined);
         for (shard, claim) in &pulse.claims {
             let index = usize::from(*shard);
@@ -60,7 +60,7 @@ impl Node {
     }
 
     /// Reviews this node's role: has it caught up, must it replace a holder, has a better holder returned?
-    pub fn review(self: &Rc<Self>) {
+    pub(crate) fn review(self: &Rc<Self>) {
         let now_ns = self.host.local_ns();
         {
             let mut memory = self.memory.borrow_mut();
@@ -130,7 +130,7 @@ impl Node {
     }
 
     /// Records what changed in what this node serves.
-    pub fn record_roles(&self) {
+    pub(crate) fn record_roles(&self) {
         for shard in self.layout.shards() {
             let now = self.serves(shard);
             let before = std::mem::replace(&mut self.memory.borrow_mut().serving[usize::from(shard)], now);

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 impl Node {
     /// Serves a request that came from a client or, proxied, from another node.
-    pub async fn serve(self: &Rc<Self>, from: HostId, request: Request, payload: Vec<u8>) -> Reply {
+    pub(crate) async fn serve(self: &Rc<Self>, from: HostId, request: Request, payload: Vec<u8>) -> Reply {
         let command = request.command;
         let shard = self.layout.shard(command.op.key());
         let holder = self.claim(shard).holder;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The deployment as dual-primary sees it.
 #[derive(Debug)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// Nodes of the sites that may hold shards, by site: the homes first, then the standbys.
     holders: Vec<Vec<HostId>>,
     /// How many of them are homes.
@@ -27,7 +27,7 @@ impl Layout {
     ///
     /// # Panics
     /// If no site is a home.
-    pub fn new(deployment: &Deployment) -> Layout {
+    pub(crate) fn new(deployment: &Deployment) -> Layout {
         let sites = deployment.sites.iter().enumerate();
         let of = |standby| {
             let holders = deployment.sites.iter().filter(move |site| !site.witness && site.standby == standby);
@@ -45,41 +45,41 @@ impl Layout {
     }
 
     /// All shards: one per home site.
-    pub fn shards(&self) -> impl Iterator<Item = u16> + use<> {
+    pub(crate) fn shards(&self) -> impl Iterator<Item = u16> + use<> {
         0..self.homes as u16
     }
 
     /// The shard of a key.
-    pub fn shard(&self, key: Key) -> u16 {
+    pub(crate) fn shard(&self, key: Key) -> u16 {
         (key.0 as usize % self.homes) as u16
     }
 
     /// The nodes that may hold a shard, the most preferred first: its home's nodes, then those of the next site around the
     /// ring, and so on. Nodes of a witness site are left out.
-    pub fn line(&self, shard: u16) -> impl Iterator<Item = HostId> + '_ {
+    pub(crate) fn line(&self, shard: u16) -> impl Iterator<Item = HostId> + '_ {
         let count = self.holders.len();
         (0..count).flat_map(move |turn| self.holders[(usize::from(shard) + turn) % count].iter().copied())
     }
 
     /// Whether a node is in no shard's line: it belongs to a witness site.
-    pub fn is_witness(&self, node: HostId) -> bool {
+    pub(crate) fn is_witness(&self, node: HostId) -> bool {
         !self.holders.iter().flatten().any(|holder| *holder == node)
     }
 
     /// Every other node.
-    pub fn peers(&self, node: HostId) -> impl Iterator<Item = HostId> + '_ {
+    pub(crate) fn peers(&self, node: HostId) -> impl Iterator<Item = HostId> + '_ {
         self.sites.keys().copied().filter(move |peer| *peer != node)
     }
 
     /// Whether two nodes share a site, and hence replicate synchronously.
-    pub fn are_neighbours(&self, a: HostId, b: HostId) -> bool {
+    pub(crate) fn are_neighbours(&self, a: HostId, b: HostId) -> bool {
         self.sites.get(&a) == self.sites.get(&b)
     }
 }
 
 /// The holder of a shard since a given take-over. The greater claim wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Claim {
+pub(crate) struct Claim {
     /// How often the shard has changed hands.
     pub term: u64,
     /// The node that serves it.

@@ -12,7 +12,7 @@ const BATCH: usize = 256;
 
 impl Node {
     /// Keeps one peer up to date, for as long as the process runs.
-    pub async fn ship_to(self: Rc<Self>, peer: HostId) {
+    pub(crate) async fn ship_to(self: Rc<Self>, peer: HostId) {
         let is_neighbour = self.layout.are_neighbours(peer, self.id());
         loop {
             let changed = self.changed.notified();

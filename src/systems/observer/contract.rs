@@ -64,18 +64,18 @@ pub(super) struct Contract {
 
 impl Contract {
     /// That of the node on `host`.
-    pub fn of(host: &Host) -> Contract {
+    pub(crate) fn of(host: &Host) -> Contract {
         Contract { host: host.clone(), told: host.remembered() }
     }
 
     /// What the storage was told, to be told more.
-    pub fn told(&self) -> MutexGuard<'_, Stored> {
+    pub(crate) fn told(&self) -> MutexGuard<'_, Stored> {
         lock(&self.told)
     }
 
     /// Waits for entries that are read from the log, and compares them. If others were removed or overwritten meanwhile, nothing is
     /// compared: openraft 0.9 lets the replication of a deposed leader read while its successor's entries replace its own.
-    pub async fn reading<E: Serialize, Failure>(
+    pub(crate) async fn reading<E: Serialize, Failure>(
         &self,
         position: fn(&E) -> LogPosition,
         read: impl Future<Output = Result<Vec<E>, Failure>>,
@@ -90,7 +90,7 @@ impl Contract {
     }
 
     /// Records an answer if it contradicts what was stored.
-    pub fn judge(&self, answer: impl FnOnce(&Stored) -> Option<Misread>) {
+    pub(crate) fn judge(&self, answer: impl FnOnce(&Stored) -> Option<Misread>) {
         let mut all = self.told();
         let Some(Misread { kept, found, told }) = answer(&all) else { return };
         if !all.contradicted.contains(&kept) {
@@ -107,12 +107,12 @@ fn position(vote: Vote) -> LogPosition {
 
 impl Stored {
     /// A vote was saved.
-    pub fn voted(&mut self, vote: Vote) {
+    pub(crate) fn voted(&mut self, vote: Vote) {
         self.vote = Some(vote);
     }
 
     /// The storage returned this vote. A newer one may be there, if a process died while it saved that.
-    pub fn read_vote(&self, found: Option<Vote>) -> Option<Misread> {
+    pub(crate) fn read_vote(&self, found: Option<Vote>) -> Option<Misread> {
         let told = self.vote?;
         // Of a leader that a quorum has elected only the term must be known.
         let rank = |vote: Vote| (vote.term, if told.committed { HostId(0) } else { vote.candidate });
@@ -121,52 +121,52 @@ impl Stored {
     }
 
     /// Another process begins, with what is on the disk.
-    pub fn starts(&mut self) {
+    pub(crate) fn starts(&mut self) {
         self.processes += 1;
     }
 
     /// Entries from this index on are about to be written or removed.
-    pub fn changes_from(&mut self, index: u64) {
+    pub(crate) fn changes_from(&mut self, index: u64) {
         self.rewritten += u64::from(!self.entries.split_off(&index).is_empty());
     }
 
     /// An entry was appended.
-    pub fn appended(&mut self, at: LogPosition, payload: u64) {
+    pub(crate) fn appended(&mut self, at: LogPosition, payload: u64) {
         self.entries.insert(at.index, Entry { at, payload, process: self.processes });
     }
 
     /// Whether this entry is in the log.
-    pub fn keeps(&self, at: LogPosition) -> bool {
+    pub(crate) fn keeps(&self, at: LogPosition) -> bool {
         self.entries.get(&at.index).is_some_and(|entry| entry.at == at)
     }
 
     /// The log begins after this index.
-    pub fn purged(&mut self, upto: u64) {
+    pub(crate) fn purged(&mut self, upto: u64) {
         self.entries = self.entries.split_off(&(upto + 1));
     }
 
     /// The storage returned this entry.
-    pub fn read_entry(&self, found: LogPosition, payload: u64) -> Option<Misread> {
+    pub(crate) fn read_entry(&self, found: LogPosition, payload: u64) -> Option<Misread> {
         let told = *self.entries.get(&found.index)?;
         let is_wrong = if found == told.at { payload != told.payload } else { told.process == self.processes };
         is_wrong.then_some(Misread { kept: Kept::Entry, found: Some(found), told: told.at })
     }
 
     /// A configuration was applied, or came with a snapshot.
-    pub fn applied(&mut self, members: Members) {
+    pub(crate) fn applied(&mut self, members: Members) {
         self.members.insert(members.0.index, members);
     }
 
     /// The storage returned a state up to this entry with these members. They may be newer (openraft then finds them in the
     /// log), and not older than the newest that were applied up to there.
-    pub fn read_members(&self, upto: Option<LogPosition>, found: Option<Members>) -> Option<Misread> {
+    pub(crate) fn read_members(&self, upto: Option<LogPosition>, found: Option<Members>) -> Option<Misread> {
         let (_, told) = self.members.range(..=upto?.index).next_back()?;
         let is_right = found.is_some_and(|found| found.0.index > told.0.index || found == *told);
         (!is_right).then_some(Misread { kept: Kept::Members, found: found.map(|found| found.0), told: told.0 })
     }
 
     /// The storage returned a snapshot up to this entry with these members. Whoever installs it has no log to look for others.
-    pub fn read_snapshot(&self, upto: Option<LogPosition>, found: Option<Members>) -> Option<Misread> {
+    pub(crate) fn read_snapshot(&self, upto: Option<LogPosition>, found: Option<Members>) -> Option<Misread> {
         let last = upto?;
         if found.is_none_or(|found| found.0.index <= last.index) {
             return self.read_members(upto, found);

@@ -12,7 +12,7 @@ const UPDATES_COMPARED: u64 = 16;
 
 impl Node {
     /// Does what a message asks, and answers once that is durable.
-    pub async fn obey(self: &Rc<Self>, from: HostId, message: Message) -> Option<PeerAnswer> {
+    pub(crate) async fn obey(self: &Rc<Self>, from: HostId, message: Message) -> Option<PeerAnswer> {
         let answer = match message {
             Message::Append { epoch, start, previous, updates } => {
                 if !self.accepts(from, epoch) {
@@ -46,7 +46,7 @@ impl Node {
     }
 
     /// The highest epoch that this node has accepted.
-    pub fn promised(&self) -> Epoch {
+    pub(crate) fn promised(&self) -> Epoch {
         self.replica.borrow().progress.promised
     }
 
@@ -64,7 +64,7 @@ impl Node {
     }
 
     /// Whether this node may grant a lease to this epoch: no other node can still hold one that it granted.
-    pub fn grants(&self, epoch: Epoch) -> bool {
+    pub(crate) fn grants(&self, epoch: Epoch) -> bool {
         let now_ns = self.host.local_ns();
         let promised = self.promised();
         let is_exempt = epoch.node == self.id() && !self.setup.rules.needs_own_grant();
@@ -73,7 +73,7 @@ impl Node {
     }
 
     /// When the lease that this node granted ends, by its own clock; on a primary, its own lease.
-    pub fn free_from_ns(&self) -> u64 {
+    pub(crate) fn free_from_ns(&self) -> u64 {
         let memory = self.memory.borrow();
         let over_ns = match &memory.tenure {
             Some(tenure) => tenure.leased_until_ns(),
@@ -84,7 +84,7 @@ impl Node {
     }
 
     /// Accepts an epoch and grants its primary a lease from now on. Not durable yet.
-    pub fn promise(self: &Rc<Self>, epoch: Epoch) {
+    pub(crate) fn promise(self: &Rc<Self>, epoch: Epoch) {
         let until_ns = self.host.local_ns() + self.setup.patience.as_nanos() as u64;
         self.memory.borrow_mut().granted_until_ns = until_ns;
         if self.promised() < epoch {
@@ -110,7 +110,7 @@ impl Node {
     /// promises nothing: a promise is a lease, which the newer epoch's node has not asked for, and which this node may have
     /// granted to another. But it hands its own lease back: while that lasted nobody could serve, and the nodes that do not obey
     /// would be an epoch ahead again by the time that it is over. So either of them may be primary at once.
-    pub fn give_way(self: &Rc<Self>, newer: Epoch) {
+    pub(crate) fn give_way(self: &Rc<Self>, newer: Epoch) {
         if self.setup.policy != Policy::Lease {
             return self.promise(newer);
         }
@@ -130,7 +130,7 @@ impl Node {
     }
 
     /// The same, with the instant at which it ends by this node's clock.
-    pub fn record_lease_until(&self, Epoch { round: term, node: to }: Epoch, requested: bool, until_ns: u64) {
+    pub(crate) fn record_lease_until(&self, Epoch { round: term, node: to }: Epoch, requested: bool, until_ns: u64) {
         if self.setup.policy != Policy::Lease {
             return;
         }
@@ -150,7 +150,7 @@ impl Node {
     }
 
     /// Records the leases that this node counts on, as primary.
-    pub fn record_leased(&self) {
+    pub(crate) fn record_leased(&self) {
         let local_ns = self.host.local_ns();
         let late_ns = local_ns.saturating_sub(self.setup.rules.now_ns(&self.host));
         let prolonged = match &mut self.memory.borrow_mut().tenure {
@@ -161,7 +161,7 @@ impl Node {
     }
 
     /// Records the state, always after the same updates: then nodes can be compared.
-    pub fn record_state(&self, replica: &Replica) {
+    pub(crate) fn record_state(&self, replica: &Replica) {
         let Position { epoch: Epoch { round: term, node: leader }, index } = replica.progress.position;
         if index.is_multiple_of(UPDATES_COMPARED) {
             self.host.record(What::State { at: LogPosition { term, leader, index }, state: replica.digest() });
@@ -201,7 +201,7 @@ impl Node {
     }
 
     /// Makes `state` this node's own, as part of the history of `epoch`.
-    pub fn replace(&self, replica: &mut Replica, state: Replica, epoch: Epoch) {
+    pub(crate) fn replace(&self, replica: &mut Replica, state: Replica, epoch: Epoch) {
         let promised = replica.progress.promised;
         *replica = state;
         (replica.progress.promised, replica.progress.joined) = (promised, epoch);

@@ -37,7 +37,7 @@ pub(super) struct Memory {
 
 impl Memory {
     /// Another node knows this epoch: the next one of this node's own is above it.
-    pub fn hear_of(&mut self, epoch: Epoch) {
+    pub(crate) fn hear_of(&mut self, epoch: Epoch) {
         self.highest_round = self.highest_round.max(epoch.round);
     }
 }
@@ -58,7 +58,7 @@ pub(super) struct Node {
 
 impl Node {
     /// A process that starts from what its disk holds.
-    pub fn new(host: &Host, setup: Rc<Setup>, database: Database, replica: Shared<Replica>) -> Rc<Node> {
+    pub(crate) fn new(host: &Host, setup: Rc<Setup>, database: Database, replica: Shared<Replica>) -> Rc<Node> {
         let now_ns = host.local_ns();
         let is_blank = *replica.borrow() == Replica::default();
         // After a restart the node no longer knows which lease it had granted.
@@ -90,17 +90,17 @@ impl Node {
     }
 
     /// This node.
-    pub fn id(&self) -> HostId {
+    pub(crate) fn id(&self) -> HostId {
         self.host.id()
     }
 
     /// The other nodes.
-    pub fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
+    pub(crate) fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
         self.setup.nodes.iter().copied().filter(|node| *node != self.id())
     }
 
     /// Waits until everything so far is durable; `None` if the disk has failed, and then the process ends.
-    pub async fn flushed(&self) -> Option<()> {
+    pub(crate) async fn flushed(&self) -> Option<()> {
         let flushed = self.queue.flushed().await;
         if flushed.is_err() {
             self.has_failed.set(true);
@@ -110,12 +110,12 @@ impl Node {
     }
 
     /// Whether the disk has failed.
-    pub fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.get()
     }
 
     /// Whether this node may act as primary, and in which round.
-    pub fn serves(&self) -> Option<u64> {
+    pub(crate) fn serves(&self) -> Option<u64> {
         let memory = self.memory.borrow();
         let tenure = memory.tenure.as_ref()?;
         let is_leased =
@@ -124,7 +124,7 @@ impl Node {
     }
 
     /// Records whether this node serves, if that has changed.
-    pub fn record_role(&self) {
+    pub(crate) fn record_role(&self) {
         let round = self.serves();
         if std::mem::replace(&mut self.memory.borrow_mut().serving, round.is_some()) != round.is_some() {
             let role = if round.is_some() { Role::Primary } else { Role::Backup };
@@ -135,7 +135,7 @@ impl Node {
     }
 
     /// Stops being primary.
-    pub fn step_down(&self) {
+    pub(crate) fn step_down(&self) {
         self.memory.borrow_mut().tenure = None;
         self.record_role();
         self.changed.notify_waiters();

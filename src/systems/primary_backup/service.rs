@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 impl Node {
     /// Serves a client's request.
-    pub async fn serve(self: &Rc<Self>, request: Request) -> Reply {
+    pub(crate) async fn serve(self: &Rc<Self>, request: Request) -> Reply {
         let command = request.command;
         let Some(epoch) = self.epoch_served() else {
             let hint = self.memory.borrow().primary.filter(|primary| *primary != self.id());

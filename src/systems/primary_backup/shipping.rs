@@ -11,7 +11,7 @@ use std::time::Duration;
 
 impl Node {
     /// Sends a backup the updates that it lacks, and a sign of life at every interval, for as long as the tenure lasts.
-    pub async fn ship_to(self: Rc<Self>, peer: HostId, epoch: Epoch) {
+    pub(crate) async fn ship_to(self: Rc<Self>, peer: HostId, epoch: Epoch) {
         let mut due_ns = 0;
         while !self.has_failed() {
             let pushed = self.pushed.notified();

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 impl Node {
     /// Checks whether a primary is needed and this node should be it, for as long as the process runs.
-    pub async fn watch(self: Rc<Self>) {
+    pub(crate) async fn watch(self: Rc<Self>) {
         let mut last_ns = self.host.local_ns();
         while !self.has_failed() {
             let now_ns = self.host.local_ns();
@@ -169,7 +169,7 @@ impl Node {
     }
 
     /// Tells every node that the lease which it may have granted to this epoch is over.
-    pub fn hand_back(self: &Rc<Self>, epoch: Epoch) {
+    pub(crate) fn hand_back(self: &Rc<Self>, epoch: Epoch) {
         for peer in self.peers() {
             let node = self.clone();
             self.host.spawn(async move { node.tell(peer, &Message::Release { epoch }).await });

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// A message between nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Message {
+pub(crate) enum Message {
     /// Updates that follow `previous`; without any it is a sign of life.
     Append {
         /// The sender's tenure.
@@ -39,7 +39,7 @@ pub enum Message {
 
 impl Message {
     /// The kind of message that faults and pictures see.
-    pub fn kind(&self) -> MessageKind {
+    pub(crate) fn kind(&self) -> MessageKind {
         match self {
             Message::Append { updates, .. } if updates.is_empty() => MessageKind::Heartbeat,
             Message::Append { .. } => MessageKind::Replicate,
@@ -51,7 +51,7 @@ impl Message {
 
 /// An answer. Whatever it says about the sender's state is durable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PeerAnswer {
+pub(crate) enum PeerAnswer {
     /// The receiver obeys, and is this far.
     Obeyed(Progress),
     /// The lease is granted; this is all that the receiver has.

@@ -20,7 +20,7 @@ struct Majority {
 
 impl Node {
     /// Serves a client's request.
-    pub async fn serve(self: &Rc<Self>, request: Request) -> Reply {
+    pub(crate) async fn serve(self: &Rc<Self>, request: Request) -> Reply {
         let command = request.command;
         let refused = Reply::Refused { hint: None };
         // Nothing can have taken effect up to here: a claim alone changes no value.

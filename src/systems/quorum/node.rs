@@ -34,7 +34,7 @@ pub(super) struct Node {
 
 impl Node {
     /// A process that starts from what its disk holds.
-    pub fn new(host: &Host, setup: Rc<Setup>, database: Database, replica: Shared<Replica>) -> Rc<Node> {
+    pub(crate) fn new(host: &Host, setup: Rc<Setup>, database: Database, replica: Shared<Replica>) -> Rc<Node> {
         Rc::new(Node {
             queue: WriteQueue::new(host.clone(), database, Database::write),
             host: host.clone(),
@@ -49,12 +49,12 @@ impl Node {
     }
 
     /// The other nodes.
-    pub fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
+    pub(crate) fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
         self.setup.nodes.iter().copied().filter(|node| *node != self.host.id())
     }
 
     /// Answers a message once everything that the answer says is durable; `None` if the disk has failed.
-    pub async fn handle(&self, message: Message) -> Option<ReplicaAnswer> {
+    pub(crate) async fn handle(&self, message: Message) -> Option<ReplicaAnswer> {
         let (answer, asked) = match message {
             Message::Query { key, claim } => {
                 let is_claimed = claim.is_none_or(|(session, claim)| self.claim(session, claim));
@@ -128,7 +128,7 @@ impl Node {
     }
 
     /// Calls another node and waits for its answer.
-    pub async fn call(&self, peer: HostId, message: &Message) -> Option<ReplicaAnswer> {
+    pub(crate) async fn call(&self, peer: HostId, message: &Message) -> Option<ReplicaAnswer> {
         let kind = match message {
             Message::Query { .. } => MessageKind::Other,
             Message::Store { .. } => MessageKind::Replicate,

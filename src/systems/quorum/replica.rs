@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// Orders the writes of a key. A command writes at most once, so no two writes share a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Version {
+pub(crate) struct Version {
     /// One more than the newest counter that its coordinator found.
     pub counter: u64,
     /// The command; breaks ties.
@@ -18,7 +18,7 @@ pub struct Version {
 
 /// A value with its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub(crate) struct Record {
     /// Its version.
     pub version: Version,
     /// The value; `None` once removed.
@@ -27,7 +27,7 @@ pub struct Record {
 
 /// An attempt's claim on its command. A node grants it to the first attempt that it hears of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
+pub(crate) struct Claim {
     /// The command's number in its session.
     pub sequence: u64,
     /// The attempt: a number drawn at random.
@@ -36,7 +36,7 @@ pub struct Claim {
 
 /// A message between nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Message {
+pub(crate) enum Message {
     /// Asks for the newest version of a key; a write also claims its command.
     Query {
         /// The key.
@@ -57,7 +57,7 @@ pub enum Message {
 
 /// An answer. Everything it says is durable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ReplicaAnswer {
+pub(crate) enum ReplicaAnswer {
     /// The answer to a query.
     Found(Found),
     /// The version is stored, or a newer one is.
@@ -68,7 +68,7 @@ pub enum ReplicaAnswer {
 
 /// What a node has for a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub(crate) struct Found {
     /// The newest version.
     pub record: Option<Record>,
     /// Whether the claim was granted; true if none was made.
@@ -77,7 +77,7 @@ pub struct Found {
 
 /// The name of a row on the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Row {
+pub(crate) enum Row {
     /// A [`Record`].
     Key(Key),
     /// A [`Claim`].
@@ -86,7 +86,7 @@ pub enum Row {
 
 /// A node's state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Replica {
+pub(crate) struct Replica {
     records: BTreeMap<Key, Record>,
     claims: BTreeMap<u64, Claim>,
 }
@@ -112,17 +112,17 @@ impl State for Replica {
 
 impl Replica {
     /// The newest version of a key.
-    pub fn record(&self, key: Key) -> Option<Record> {
+    pub(crate) fn record(&self, key: Key) -> Option<Record> {
         self.records.get(&key).copied()
     }
 
     /// All versions.
-    pub fn everything(&self) -> Vec<(Key, Record)> {
+    pub(crate) fn everything(&self) -> Vec<(Key, Record)> {
         self.records.iter().map(|(key, record)| (*key, *record)).collect()
     }
 
     /// Grants a claim, unless another attempt has it or the session has advanced. Also returns the change on the disk.
-    pub fn claim(&mut self, session: u64, claim: Claim) -> (bool, Option<Change>) {
+    pub(crate) fn claim(&mut self, session: u64, claim: Claim) -> (bool, Option<Change>) {
         match self.claims.get(&session) {
             Some(known) if known.sequence >= claim.sequence => (*known == claim, None),
             _ => {
@@ -133,7 +133,7 @@ impl Replica {
     }
 
     /// Stores a version unless a newer one is there; returns the change on the disk if it was news.
-    pub fn store(&mut self, key: Key, record: Record) -> Option<Change> {
+    pub(crate) fn store(&mut self, key: Key, record: Record) -> Option<Change> {
         if self.records.get(&key).is_some_and(|known| known.version >= record.version) {
             return None;
         }

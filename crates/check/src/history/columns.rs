@@ -114,45 +114,45 @@ impl Effect {
         self.0 & bit != 0
     }
     /// Whether it saw a state: the value in `first`, or absence.
-    pub fn observes(self) -> bool {
+    pub(crate) fn observes(self) -> bool {
         self.has(Self::OBSERVES)
     }
     /// Whether what it saw (or, if [`Effect::negated`], did not see) was absence.
-    pub fn observes_absent(self) -> bool {
+    pub(crate) fn observes_absent(self) -> bool {
         self.has(Self::OBSERVES_ABSENT)
     }
     /// Whether it only knows what the state was *not*.
-    pub fn negated(self) -> bool {
+    pub(crate) fn negated(self) -> bool {
         self.has(Self::NEGATED)
     }
     /// Whether it writes: the value in `second`, or absence.
-    pub fn writes(self) -> bool {
+    pub(crate) fn writes(self) -> bool {
         self.has(Self::WRITES)
     }
     /// Whether it writes absence.
-    pub fn writes_absent(self) -> bool {
+    pub(crate) fn writes_absent(self) -> bool {
         self.has(Self::WRITES_ABSENT)
     }
     /// Whether it may not have happened.
-    pub fn optional(self) -> bool {
+    pub(crate) fn optional(self) -> bool {
         self.has(Self::OPTIONAL)
     }
     /// The same effect of an operation that may not have happened.
-    pub fn as_optional(self) -> Effect {
+    pub(crate) fn as_optional(self) -> Effect {
         Effect(self.0 | Self::OPTIONAL)
     }
     /// The effect of a write of what this operation observed, whatever was there before.
-    pub fn as_write_of_observed(self) -> Effect {
+    pub(crate) fn as_write_of_observed(self) -> Effect {
         let absent = if self.observes_absent() { Self::WRITES_ABSENT } else { 0 };
         Effect(Self::WRITES | absent | self.0 & Self::OPTIONAL)
     }
     /// Whether it definitely did not happen.
-    pub fn never_happened(self) -> bool {
+    pub(crate) fn never_happened(self) -> bool {
         self.has(Self::NEVER_HAPPENED)
     }
     /// Whether it is an append, or has an answer that no state explains (a cas that found what it expected, yet did not
     /// match).
-    pub fn special(self) -> bool {
+    pub(crate) fn special(self) -> bool {
         self.has(Self::SPECIAL)
     }
 }

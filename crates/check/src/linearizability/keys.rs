@@ -36,17 +36,17 @@ impl Packed {
     }
 
     /// The same operation, as if its answer had not arrived (yet).
-    pub fn made_optional(self) -> Packed {
+    pub(crate) fn made_optional(self) -> Packed {
         Packed { end: NEVER, effect: self.effect.as_optional(), ..self }
     }
 
     /// A write of the value that this read returned: at the instant of the read the key held it, whatever came before.
-    pub fn made_write(self) -> Packed {
+    pub(crate) fn made_write(self) -> Packed {
         Packed { effect: self.effect.as_write_of_observed(), written: self.observed, ..self }
     }
 
     /// Whether it writes a value, not absence.
-    pub fn writes_value(&self) -> bool {
+    pub(crate) fn writes_value(&self) -> bool {
         self.effect.writes() && !self.effect.writes_absent()
     }
 }
@@ -61,7 +61,7 @@ pub(super) struct ByKey {
 
 impl ByKey {
     /// Groups the operations of `columns`, each group in order of rows.
-    pub fn new(columns: &Columns) -> ByKey {
+    pub(crate) fn new(columns: &Columns) -> ByKey {
         let relevant = |row: usize| {
             let effect = columns.effects[row];
             !effect.never_happened() && (effect.writes() || !effect.optional())
@@ -105,12 +105,12 @@ impl ByKey {
     }
 
     /// How many keys have operations that matter.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.groups.len()
     }
 
     /// The `index`-th key and its operations.
-    pub fn get(&self, index: usize) -> (u32, &[Packed]) {
+    pub(crate) fn get(&self, index: usize) -> (u32, &[Packed]) {
         let (key, first, end) = self.groups[index];
         (key, &self.operations[first..end])
     }

@@ -67,7 +67,7 @@ pub(super) struct Readers {
 
 impl Readers {
     /// Sorts the readers of one key.
-    pub fn of(operations: &[Packed], layout: &Layout) -> Readers {
+    pub(crate) fn of(operations: &[Packed], layout: &Layout) -> Readers {
         let reads = |operation: &Packed| match operation.effect.observes() && !operation.effect.writes() {
             true => layout.observed(operation),
             false => None,
@@ -94,7 +94,7 @@ impl Readers {
     }
 
     /// Appends a chain: each write, followed by its readers.
-    pub fn write_chain(&self, operations: &[Packed], layout: &Layout, head: u32, order: &mut Vec<u32>) {
+    pub(crate) fn write_chain(&self, operations: &[Packed], layout: &Layout, head: u32, order: &mut Vec<u32>) {
         for (at, cluster) in layout.chain(head) {
             order.extend(operations.get(cluster.writer as usize).map(|_| cluster.writer));
             let at = at as usize;

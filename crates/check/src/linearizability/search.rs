@@ -419,7 +419,7 @@ impl Memo {
 
 impl Interval {
     /// The interval of an operation that must take effect, or of one that may (`end` is [`NEVER`]).
-    pub fn new(start: Instant, end: Instant, optional: bool) -> Interval {
+    pub(crate) fn new(start: Instant, end: Instant, optional: bool) -> Interval {
         Interval { start, end: if optional { NEVER } else { end }, optional }
     }
 }

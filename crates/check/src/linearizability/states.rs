@@ -45,7 +45,7 @@ pub(super) struct States<S> {
 
 impl<S: Hash> States<S> {
     /// Number 0 is for `first`.
-    pub fn new(first: Vec<S>, room: usize) -> States<S> {
+    pub(crate) fn new(first: Vec<S>, room: usize) -> States<S> {
         let (first, hash, bytes) = measured(first);
         let origins = vec![Origin { from: 0, by: 0, bytes, is_open: first.len() > 1 }];
         let (young, old) = Default::default();
@@ -54,7 +54,7 @@ impl<S: Hash> States<S> {
     }
 
     /// The number of a set of states, to which `by` led from number `from`.
-    pub fn number(&mut self, states: Vec<S>, from: u32, by: u32) -> u32 {
+    pub(crate) fn number(&mut self, states: Vec<S>, from: u32, by: u32) -> u32 {
         let (states, hash, bytes) = measured(states);
         let next = self.origins.len() as u32;
         let number = *self.numbers.entry(hash).or_insert(next);
@@ -67,7 +67,7 @@ impl<S: Hash> States<S> {
 
     /// The states of a number, if they are kept; otherwise those of the nearest number before it, and what has to be made again
     /// to come from there: numbers, each with the operation that leads to it, the last one first.
-    pub fn kept(&mut self, number: u32) -> (Vec<(u32, u32)>, Set<S>) {
+    pub(crate) fn kept(&mut self, number: u32) -> (Vec<(u32, u32)>, Set<S>) {
         let (mut missed, mut at) = (Vec::new(), number);
         loop {
             if let Some(states) = self.find(at) {
@@ -80,7 +80,7 @@ impl<S: Hash> States<S> {
     }
 
     /// Keeps states that were made again.
-    pub fn keep(&mut self, number: u32, states: Vec<S>) -> Set<S> {
+    pub(crate) fn keep(&mut self, number: u32, states: Vec<S>) -> Set<S> {
         // Only several have an order.
         let states = Rc::new(if states.len() > 1 { measured(states).0 } else { states });
         self.insert(number, states.clone());
@@ -88,17 +88,17 @@ impl<S: Hash> States<S> {
     }
 
     /// Whether a number stands for several states.
-    pub fn is_open(&self, number: u32) -> bool {
+    pub(crate) fn is_open(&self, number: u32) -> bool {
         self.origins[number as usize].is_open
     }
 
     /// About how many bytes the states of a number take.
-    pub fn bytes_of(&self, number: u32) -> usize {
+    pub(crate) fn bytes_of(&self, number: u32) -> usize {
         self.origins[number as usize].bytes
     }
 
     /// What all of this takes, in bytes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.young_bytes + self.old_bytes + self.origins.len() * NUMBER_BYTES
     }
 

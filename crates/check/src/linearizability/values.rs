@@ -13,7 +13,7 @@ pub(super) enum ValueIndex {
 
 impl ValueIndex {
     /// An empty map for up to `count` values between `least` and `greatest`.
-    pub fn new(count: usize, least: u64, greatest: u64) -> ValueIndex {
+    pub(crate) fn new(count: usize, least: u64, greatest: u64) -> ValueIndex {
         let spread = greatest.saturating_sub(least);
         if spread <= 4 * count as u64 + 64 {
             ValueIndex::Dense { least, table: vec![NOBODY; spread as usize + 1] }
@@ -28,7 +28,7 @@ impl ValueIndex {
     }
 
     /// Maps `value` to `number`, unless it is mapped already; then returns the number it has.
-    pub fn insert(&mut self, value: u64, number: u32) -> Option<u32> {
+    pub(crate) fn insert(&mut self, value: u64, number: u32) -> Option<u32> {
         let place = match self {
             ValueIndex::Dense { least, table } => &mut table[(value - *least) as usize],
             ValueIndex::Hashed { shift, values, numbers } => {
@@ -45,7 +45,7 @@ impl ValueIndex {
     }
 
     /// The number of `value`, or [`NOBODY`].
-    pub fn get(&self, value: u64) -> u32 {
+    pub(crate) fn get(&self, value: u64) -> u32 {
         match self {
             ValueIndex::Dense { least, table } => {
                 let offset = value.wrapping_sub(*least);

@@ -104,7 +104,7 @@ impl Limits {
 
 impl Conflict {
     /// The same conflict with other numbers for the operations.
-    pub fn renamed(self, name: &impl Fn(u32) -> u32) -> Conflict {
+    pub(crate) fn renamed(self, name: &impl Fn(u32) -> u32) -> Conflict {
         let all = |operations: Vec<u32>| -> Vec<u32> { operations.into_iter().map(name).collect() };
         match self {
             Conflict::Impossible { operation } => Conflict::Impossible { operation: name(operation) },
@@ -227,7 +227,7 @@ fn clusters(operations: &[Packed]) -> Result<Option<Layout>, Conflict> {
 
 impl Layout {
     /// The cluster whose value the operation observed; `None` for absence where absence is no cluster.
-    pub fn observed(&self, operation: &Packed) -> Option<u32> {
+    pub(crate) fn observed(&self, operation: &Packed) -> Option<u32> {
         match operation.effect.observes_absent() {
             true if self.deletes => None,
             true => Some(INITIAL),
@@ -244,20 +244,20 @@ impl Layout {
     }
 
     /// The clusters of the chain that starts at `head`.
-    pub fn chain(&self, head: u32) -> impl Iterator<Item = (u32, &Cluster)> + '_ {
+    pub(crate) fn chain(&self, head: u32) -> impl Iterator<Item = (u32, &Cluster)> + '_ {
         let cluster = |at: u32| (at != NOBODY).then(|| (at, &self.clusters[at as usize]));
         std::iter::successors(cluster(head), move |(_, here)| cluster(here.next))
     }
 
     /// The forward zone, if any, that contains `instant` strictly.
-    pub fn life_at(&self, instant: Instant) -> Option<Zone> {
+    pub(crate) fn life_at(&self, instant: Instant) -> Option<Zone> {
         let after = self.forward.partition_point(|zone| zone.low < instant);
         let zone = *self.forward.get(after.checked_sub(1)?)?;
         (instant < zone.high).then_some(zone)
     }
 
     /// The operations that set a zone's limits, and the writes between them.
-    pub fn limits(&self, operations: &[Packed], zone: Zone) -> Limits {
+    pub(crate) fn limits(&self, operations: &[Packed], zone: Zone) -> Limits {
         let (mut first, mut last) = ((NEVER, NOBODY), (0, NOBODY));
         for (_, cluster) in self.chain(zone.head) {
             for (end, operation) in

@@ -25,7 +25,7 @@ struct Node<'a> {
 }
 
 /// The families of one key, prepared for proofs.
-pub struct Families<'a> {
+pub(crate) struct Families<'a> {
     nodes: Vec<Node<'a>>,
     by_value: BTreeMap<Value, usize>,
     /// Operations that observed absence, in order of invocation.
@@ -47,7 +47,7 @@ fn end(operation: &Operation) -> u64 {
 impl<'a> Families<'a> {
     /// The families of one key's operations (sorted by invocation); `None` if a value was written twice or descends
     /// from itself: then nothing can be concluded.
-    pub fn of(operations: &[&'a Operation]) -> Option<Self> {
+    pub(crate) fn of(operations: &[&'a Operation]) -> Option<Self> {
         let mut families = Families {
             nodes: Vec::new(),
             by_value: BTreeMap::new(),
@@ -174,7 +174,7 @@ impl<'a> Families<'a> {
     }
 
     /// The earliest operation that proves an acknowledged write gone, if one does.
-    pub fn proof_of_loss(&self, write: &Operation) -> Option<&'a Operation> {
+    pub(crate) fn proof_of_loss(&self, write: &Operation) -> Option<&'a Operation> {
         let own = write.op.written().and_then(|value| self.by_value.get(&value)).copied();
         let visible_until = write.end_ns.max(match own {
             Some(own) => self.nodes[own].last_seen,

@@ -103,17 +103,17 @@ pub(super) struct Object<'a> {
 }
 
 impl<'a> Object<'a> {
-    pub fn new(operations: Vec<&'a RawOperation>, history: &'a RawHistory) -> Object<'a> {
+    pub(crate) fn new(operations: Vec<&'a RawOperation>, history: &'a RawHistory) -> Object<'a> {
         Object { timeline: Timeline::from_events(&operations, history), operations, history }
     }
 
     /// An error about an operation that does not have the form that the model expects.
-    pub fn refuse<T>(&self, at: usize, reason: impl Into<String>) -> Result<T, FormatError> {
+    pub(crate) fn refuse<T>(&self, at: usize, reason: impl Into<String>) -> Result<T, FormatError> {
         Err(FormatError { line: self.operations[at].line, reason: reason.into() })
     }
 
     /// Whether an operation of this name was acknowledged.
-    pub fn has_answer(&self, f: &str) -> bool {
+    pub(crate) fn has_answer(&self, f: &str) -> bool {
         self.operations.iter().any(|operation| &*operation.f == f && operation.ending == Ending::Ok)
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    pub fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> Timeline<'a> {
+    pub(crate) fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> Timeline<'a> {
         let span = |call: &Invocation<Op, Ret>| {
             let (is_ok, start_ns) = (call.ret.is_some(), call.start_ns.min(LATEST_NS));
             let end_ns = if is_ok { call.end_ns.clamp(start_ns, LATEST_NS) } else { NEVER_NS };
@@ -34,7 +34,7 @@ impl<'a> Timeline<'a> {
         Timeline { spans: history.iter().map(span).collect(), source: None }
     }
 
-    pub fn from_events(operations: &[&RawOperation], source: &'a RawHistory) -> Timeline<'a> {
+    pub(crate) fn from_events(operations: &[&RawOperation], source: &'a RawHistory) -> Timeline<'a> {
         let span = |&&RawOperation { line, process, ending, start_ns, end_ns, .. }: &&RawOperation| Span {
             client: process,
             is_ok: ending == Ending::Ok,
@@ -46,7 +46,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// `client 3 (line 12)`, or `client 3 (at 1.207 s)` if the history does not come from a file.
-    pub fn who(&self, at: usize) -> String {
+    pub(crate) fn who(&self, at: usize) -> String {
         let client = self.spans[at].client;
         match self.source.and_then(|source| source.processes.get(&client)) {
             Some(name) => format!("client {name} ({})", self.place(at)),
@@ -55,7 +55,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// `line 12`, or the time of the invocation: `at 1.207 s`.
-    pub fn place(&self, at: usize) -> String {
+    pub(crate) fn place(&self, at: usize) -> String {
         match (self.source, &self.spans[at]) {
             (Some(source), Span { line: line @ 1.., .. }) => format!("{} {line}", source.unit()),
             (_, span) => format!("at {}", seconds(span.start_ns)),
@@ -63,22 +63,22 @@ impl<'a> Timeline<'a> {
     }
 
     /// The client and the time of its response: `client 3 at 1.209 s`.
-    pub fn answered(&self, at: usize) -> String {
+    pub(crate) fn answered(&self, at: usize) -> String {
         format!("client {} at {}", self.spans[at].client, seconds(self.spans[at].end_ns))
     }
 
-    pub fn is_ok(&self, at: usize) -> bool {
+    pub(crate) fn is_ok(&self, at: usize) -> bool {
         self.spans[at].is_ok
     }
 
     /// The earliest instant at which an operation may take effect. Operations that only touch are concurrent: instants are
     /// twice as fine as nanoseconds, and completions come last.
-    pub fn begin(&self, at: usize) -> u64 {
+    pub(crate) fn begin(&self, at: usize) -> u64 {
         2 * self.spans[at].start_ns
     }
 
     /// The latest instant at which it may take effect; [`u64::MAX`] if its outcome is unknown.
-    pub fn end(&self, at: usize) -> u64 {
+    pub(crate) fn end(&self, at: usize) -> u64 {
         let span = &self.spans[at];
         if span.is_ok && span.end_ns != NEVER_NS { 2 * span.end_ns + 1 } else { u64::MAX }
     }
@@ -93,12 +93,12 @@ pub(super) struct Values {
 
 impl Values {
     /// The number of a value from a file.
-    pub fn number(&mut self, value: &Edn) -> u32 {
+    pub(crate) fn number(&mut self, value: &Edn) -> u32 {
         self.intern(value.spelt())
     }
 
     /// The number of a value from a typed history.
-    pub fn typed(&mut self, value: u64) -> u32 {
+    pub(crate) fn typed(&mut self, value: u64) -> u32 {
         self.intern(value.to_string())
     }
 
@@ -109,7 +109,7 @@ impl Values {
         })
     }
 
-    pub fn name(&self, number: u32) -> &str {
+    pub(crate) fn name(&self, number: u32) -> &str {
         &self.names[number as usize]
     }
 }

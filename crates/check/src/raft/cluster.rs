@@ -7,7 +7,7 @@ use std::fmt;
 
 /// Identifies a leader: totally ordered, so two leaders may share a term if elected in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LeaderId {
+pub(crate) struct LeaderId {
     /// The term it was elected in.
     pub term: u64,
     /// The node.
@@ -28,7 +28,7 @@ impl From<LogPosition> for LeaderId {
 
 /// A log entry without its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The leader that created it.
     pub leader: LeaderId,
     /// Hash of its payload.
@@ -37,7 +37,7 @@ pub struct Entry {
 
 /// One node, as far as its events describe it.
 #[derive(Debug, Clone, Default)]
-pub struct Node {
+pub(crate) struct Node {
     /// The entries it holds, by index.
     pub log: BTreeMap<u64, Entry>,
     /// The last position that a purge or an installed snapshot covers.
@@ -55,18 +55,18 @@ pub struct Node {
 
 impl Node {
     /// The leader of the entry at `index`, where it is known: from the log, or as the last one covered.
-    pub fn leader_at(&self, index: u64) -> Option<LeaderId> {
+    pub(crate) fn leader_at(&self, index: u64) -> Option<LeaderId> {
         let covered = self.covered.filter(|covered| covered.index == index).map(LeaderId::from);
         self.log.get(&index).map(|entry| entry.leader).or(covered)
     }
 
     /// Whether it may have found an entry at `index` that it never recorded: one being appended when its process died.
-    pub fn may_hold(&self, index: u64) -> bool {
+    pub(crate) fn may_hold(&self, index: u64) -> bool {
         !self.log.contains_key(&index) && self.found.is_some_and(|found| index <= found)
     }
 
     /// Whether a snapshot or a purge covers `index`.
-    pub fn covers(&self, index: u64) -> bool {
+    pub(crate) fn covers(&self, index: u64) -> bool {
         self.covered.is_some_and(|covered| index <= covered.index)
     }
 
@@ -80,7 +80,7 @@ impl Node {
 
 /// An entry known to be committed.
 #[derive(Debug, Clone, Copy)]
-pub struct Committed {
+pub(crate) struct Committed {
     /// The leader that created it.
     pub leader: LeaderId,
     /// Hash of its payload, unless it is known only as the end of a snapshot.
@@ -96,7 +96,7 @@ pub struct Committed {
 
 /// All nodes, and the entries that any of them has learned to be committed.
 #[derive(Debug, Clone, Default)]
-pub struct Replicas {
+pub(crate) struct Replicas {
     nodes: Vec<Node>,
     nobody: Node,
     /// Committed entries by index. The first report counts.
@@ -105,13 +105,13 @@ pub struct Replicas {
 
 impl Replicas {
     /// A node's state.
-    pub fn node(&self, host: HostId) -> &Node {
+    pub(crate) fn node(&self, host: HostId) -> &Node {
         self.nodes.get(host.index()).unwrap_or(&self.nobody)
     }
 
     /// What `host` reports as committed if it commits up to `upto` now: (index, entry), ascending.
     /// Entries that it no longer holds are left out, except the last, whose leader the report names.
-    pub fn newly_committed(
+    pub(crate) fn newly_committed(
         &self,
         host: HostId,
         upto: LogPosition,
@@ -126,7 +126,7 @@ impl Replicas {
     }
 
     /// Applies an event to the cluster's state.
-    pub fn apply(&mut self, event: &Event) {
+    pub(crate) fn apply(&mut self, event: &Event) {
         let index = event.host.index();
         if self.nodes.len() <= index {
             self.nodes.resize_with(index + 1, Node::default);

@@ -31,7 +31,7 @@ struct Configuration {
 
 /// See the module's header.
 #[derive(Default)]
-pub struct CommitQuorum {
+pub(crate) struct CommitQuorum {
     /// The configurations, by the index of their entry.
     configurations: BTreeMap<u64, Vec<Configuration>>,
     hosts: HostSet,

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 /// See the module's header. What is known to be committed is in [`Replicas`].
 #[derive(Default)]
-pub struct CommittedImmutable {
+pub(crate) struct CommittedImmutable {
     /// Truncations that a snapshot must cover at once: the last committed index removed, and the violation otherwise.
     uncovered: BTreeMap<HostId, (u64, Violation)>,
 }

@@ -27,7 +27,7 @@ struct Regression {
 
 /// See the module's header.
 #[derive(Default)]
-pub struct ElectionSafety {
+pub(crate) struct ElectionSafety {
     campaigned: BTreeSet<LeaderId>,
     campaigned_again: BTreeMap<LeaderId, u64>,
     won: BTreeSet<LeaderId>,

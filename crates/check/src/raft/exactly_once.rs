@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// See the module's header.
 #[derive(Default)]
-pub struct ExactlyOnce {
+pub(crate) struct ExactlyOnce {
     /// The index at which a command took effect first of all, and where.
     effects: BTreeMap<Tag, (u64, HostId)>,
 }

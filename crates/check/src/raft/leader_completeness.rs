@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// See the module's header.
 #[derive(Default)]
-pub struct LeaderCompleteness {
+pub(crate) struct LeaderCompleteness {
     won: BTreeSet<LeaderId>,
 }
 

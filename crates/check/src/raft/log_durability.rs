@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// See the module's header.
 #[derive(Default)]
-pub struct LogDurability {
+pub(crate) struct LogDurability {
     /// Up to which index the last snapshot goes that each node installed.
     installed: BTreeMap<HostId, u64>,
 }

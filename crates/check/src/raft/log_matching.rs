@@ -21,7 +21,7 @@ struct Seen {
 
 /// See the module's header.
 #[derive(Default)]
-pub struct LogMatching {
+pub(crate) struct LogMatching {
     /// By index; nearly always one leader an index.
     seen: BTreeMap<u64, Vec<Seen>>,
 }

@@ -126,32 +126,32 @@ mod testing {
     use schism_trace::LogPosition;
 
     /// Node `n`.
-    pub fn n(n: u16) -> HostId {
+    pub(crate) fn n(n: u16) -> HostId {
         HostId(n)
     }
 
     /// Index `index`, created by the leader `leader` of `term`.
-    pub fn at(term: u64, leader: u16, index: u64) -> LogPosition {
+    pub(crate) fn at(term: u64, leader: u16, index: u64) -> LogPosition {
         LogPosition { term, leader: n(leader), index }
     }
 
     /// A saved vote.
-    pub fn vote(term: u64, candidate: u16, committed: bool) -> What {
+    pub(crate) fn vote(term: u64, candidate: u16, committed: bool) -> What {
         What::Vote { term, candidate: n(candidate), committed }
     }
 
     /// An appended entry.
-    pub fn append(at: LogPosition, payload: u64) -> What {
+    pub(crate) fn append(at: LogPosition, payload: u64) -> What {
         What::Append { at, payload, command: None }
     }
 
     /// An applied entry.
-    pub fn apply(at: LogPosition, payload: u64) -> What {
+    pub(crate) fn apply(at: LogPosition, payload: u64) -> What {
         What::ApplyEntry { at, payload, command: None }
     }
 
     /// A trace of these events, `(node, what)` each.
-    pub fn trace(steps: &[(u16, What)]) -> Trace {
+    pub(crate) fn trace(steps: &[(u16, What)]) -> Trace {
         let names = ["world", "n1", "n2", "n3", "n4", "n5"].map(str::to_owned).to_vec();
         let event = |(step, (host, what)): (usize, &(u16, What))| Event {
             t_ns: (step as u64 + 1) * 1_000_000,
@@ -163,7 +163,7 @@ mod testing {
     }
 
     /// The names of the checks that these events violate.
-    pub fn violated(steps: &[(u16, What)]) -> Vec<CheckName> {
+    pub(crate) fn violated(steps: &[(u16, What)]) -> Vec<CheckName> {
         check(&trace(steps)).into_iter().map(|violation| violation.check).collect()
     }
 }

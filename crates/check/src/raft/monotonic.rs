@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// See the module's header.
 #[derive(Default)]
-pub struct Monotonic {
+pub(crate) struct Monotonic {
     /// The last index that each node applied, or got by snapshot, in its current incarnation.
     applied: BTreeMap<HostId, u64>,
 }

@@ -25,7 +25,7 @@ struct Acknowledged {
 
 /// See the module's header.
 #[derive(Default)]
-pub struct ReadIndex {
+pub(crate) struct ReadIndex {
     /// The entry through which a command took effect.
     effects: BTreeMap<Tag, u64>,
     /// The two highest acknowledged writes: of two events at one instant, neither is before the other.

@@ -32,7 +32,7 @@ impl Place {
 
 /// See the module's header.
 #[derive(Default)]
-pub struct SnapshotAgreement {
+pub(crate) struct SnapshotAgreement {
     /// The content that was seen first of the state with everything up to a position, and where. `None` is a disk on which no
     /// command is applied: of that the store alone is compared, since members may be there or not.
     seen: BTreeMap<Option<LogPosition>, (u64, Place, HostId)>,

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// See the module's header.
 #[derive(Default)]
-pub struct StateMachineSafety {
+pub(crate) struct StateMachineSafety {
     applied: BTreeMap<u64, (LeaderId, u64, HostId)>,
     machines: BTreeMap<HostId, Machine>,
     /// The positions of which there is a snapshot.

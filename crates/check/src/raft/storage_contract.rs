@@ -10,7 +10,7 @@ use crate::{CheckName, Violation};
 use schism_trace::{Event, Kept, LogPosition, What};
 
 /// See the module's header.
-pub struct StorageContract;
+pub(crate) struct StorageContract;
 
 impl Property for StorageContract {
     fn observe(&mut self, event: &Event, _before: &Replicas) -> Option<Violation> {

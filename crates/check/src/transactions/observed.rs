@@ -50,7 +50,7 @@ pub(super) struct Observed<'a> {
 }
 
 impl<'a> Observed<'a> {
-    pub fn of(transactions: &'a [Transaction]) -> Observed<'a> {
+    pub(crate) fn of(transactions: &'a [Transaction]) -> Observed<'a> {
         let mut appends: BTreeMap<(Key, Value), Append> = BTreeMap::new();
         let (mut lists, mut longest) = (Vec::new(), BTreeMap::<Key, (usize, &[Value])>::new());
         for (by, transaction) in transactions.iter().enumerate() {
@@ -83,7 +83,7 @@ impl<'a> Observed<'a> {
     }
 
     /// The known dependencies between the transactions.
-    pub fn order(&self, promised: Consistency) -> Order<'a> {
+    pub(crate) fn order(&self, promised: Consistency) -> Order<'a> {
         let took_effect = self.took_effect();
         let mut rests = self.unread(&took_effect);
         let dependencies = self.dependencies(promised, &mut rests);
@@ -155,17 +155,17 @@ impl<'a> Observed<'a> {
     }
 
     /// Reads that leave no order of a key's appends to go by: the first of each kind.
-    pub fn unreadable(&self) -> Vec<Finding> {
+    pub(crate) fn unreadable(&self) -> Vec<Finding> {
         [self.duplicate(), self.unwritten(), self.incompatible(), self.reversed()].into_iter().flatten().collect()
     }
 
     /// Reads of what was aborted, or not final, or not what the transaction itself had seen or done: the first of each kind.
-    pub fn unreliable(&self) -> Vec<Finding> {
+    pub(crate) fn unreliable(&self) -> Vec<Finding> {
         [self.aborted(), self.intermediate()].into_iter().flatten().chain(self.internal()).collect()
     }
 
     /// Two transactions that read the same list and both appended to it.
-    pub fn lost_update(&self) -> Option<Finding> {
+    pub(crate) fn lost_update(&self) -> Option<Finding> {
         // Lists of a key differ by their lengths.
         let mut read: BTreeMap<(Key, usize), usize> = BTreeMap::new();
         let updates = self.reads().into_iter().filter(|read| read.is_first && self.appended(read.by, read.key));

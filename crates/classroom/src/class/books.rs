@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// What became of a purchase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub(crate) enum Ending {
     /// Nothing yet.
     Asking,
     /// There is a receipt.
@@ -19,11 +19,11 @@ pub enum Ending {
 }
 
 /// By seat and client, both by their numbers.
-pub type Endings = BTreeMap<(u32, u32), Ending>;
+pub(crate) type Endings = BTreeMap<(u32, u32), Ending>;
 
 /// The books of a sale that is over.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Books {
+pub(crate) struct Books {
     /// What everybody was told.
     pub endings: Endings,
     /// Whose each seat is, by the servers' own list.
@@ -32,7 +32,7 @@ pub struct Books {
 
 impl Ending {
     /// How an operation ended; `buyer` knows whose purchase has which number.
-    pub fn of(operation: &Operation, buyer: impl Fn(u64) -> Option<u32>) -> Ending {
+    pub(crate) fn of(operation: &Operation, buyer: impl Fn(u64) -> Option<u32>) -> Ending {
         match operation.status {
             Status::Ok { outcome: Response::Swapped, .. } => Ending::Yours,
             Status::Ok { outcome: Response::Mismatch { found }, .. } => Ending::Sold(found.and_then(buyer)),
@@ -43,7 +43,7 @@ impl Ending {
 
 impl Books {
     /// The books of a run. What was never sent, because its client still waited, has no answer either.
-    pub fn of(run: &Run) -> Books {
+    pub(crate) fn of(run: &Run) -> Books {
         let script = &run.plan.load.script;
         let buyer = |purchase: u64| script.iter().find(|op| u64::from(op.id) == purchase).map(|op| op.client);
         let unsent = script.iter().map(|op| ((op.op.key().0, op.client), Ending::Unknown));
@@ -68,12 +68,12 @@ impl Books {
 }
 
 /// Who holds a receipt for a seat.
-pub fn holders(endings: &Endings, seat: u32) -> impl Iterator<Item = u32> + '_ {
+pub(crate) fn holders(endings: &Endings, seat: u32) -> impl Iterator<Item = u32> + '_ {
     told(endings, seat, |ending| ending == Ending::Yours)
 }
 
 /// Who was told something of that kind about a seat.
-pub fn told(endings: &Endings, seat: u32, what: fn(Ending) -> bool) -> impl Iterator<Item = u32> + '_ {
+pub(crate) fn told(endings: &Endings, seat: u32, what: fn(Ending) -> bool) -> impl Iterator<Item = u32> + '_ {
     let of_seat = endings.range((seat, 0)..=(seat, u32::MAX));
     of_seat.filter(move |(_, ending)| what(**ending)).map(|((_, client), _)| *client)
 }

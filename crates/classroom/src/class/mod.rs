@@ -7,17 +7,17 @@
 //! * [`play`]: the runs. [`state`]: what the servers and the run share.
 //! * [`teacher`]: the page that is projected, for this machine only. [`phones`]: all that the room's network can reach.
 
-pub mod books;
-pub mod phones;
-pub mod play;
-pub mod players;
-pub mod round;
-pub mod state;
-pub mod teacher;
+pub(crate) mod books;
+pub(crate) mod phones;
+pub(crate) mod play;
+pub(crate) mod players;
+pub(crate) mod round;
+pub(crate) mod state;
+pub(crate) mod teacher;
 #[cfg(test)]
 mod tests;
 
-pub use phones::CONNECTIONS;
+pub(crate) use phones::CONNECTIONS;
 
 use axum::Router;
 use rand::random_range;
@@ -28,7 +28,7 @@ const LETTERS: &[u8] = b"abcdefghjkmnpqrstuvwxyz";
 const CODE: usize = 5;
 
 /// A class that can be joined.
-pub struct Opened {
+pub(crate) struct Opened {
     /// Where phones go, with the join code.
     pub address: String,
     /// To be served to this machine alone.
@@ -38,7 +38,7 @@ pub struct Opened {
 }
 
 /// Opens a class whose phones come to `address`, and whose sales take `length_ms`.
-pub fn open(address: SocketAddr, length_ms: u64) -> Opened {
+pub(crate) fn open(address: SocketAddr, length_ms: u64) -> Opened {
     let code: String = (0..CODE).map(|_| char::from(LETTERS[random_range(0..LETTERS.len())])).collect();
     let address = format!("http://{address}/{code}");
     let shared = state::Shared::new(length_ms);

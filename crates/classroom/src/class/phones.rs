@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 /// One phone holds one connection while it waits for news, and another when it buys. No address can take a great part of them.
-pub const CONNECTIONS: Connections = Connections { most: 500, most_from_one: 100, lasting: Duration::from_secs(40) };
+pub(crate) const CONNECTIONS: Connections = Connections { most: 500, most_from_one: 100, lasting: Duration::from_secs(40) };
 /// The longest that a phone has to say, in bytes.
 const REQUEST_BYTES: usize = 256;
 /// Who tries codes has to be patient.
@@ -78,7 +78,7 @@ struct Buy {
 }
 
 /// What is answered to phones that know the code.
-pub fn router(shared: Arc<Shared>, code: &str) -> Router {
+pub(crate) fn router(shared: Arc<Shared>, code: &str) -> Router {
     let html = include_str!("page/phone.html").replace("{{code}}", code);
     let page = move || async move { typed("text/html", html) };
     let file = |media, text: &'static str| get(move || async move { typed(media, text) });

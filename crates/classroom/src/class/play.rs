@@ -24,7 +24,7 @@ const LOOK_MS: u64 = 20;
 ///
 /// # Errors
 /// If it cannot begin, in a sentence for the teacher.
-pub fn begin(shared: &Arc<Shared>) -> Result<(), String> {
+pub(crate) fn begin(shared: &Arc<Shared>) -> Result<(), String> {
     let scenario = shared.change(|class| {
         if class.phase != Phase::Joining {
             return Err("A round is on already.".to_owned());
@@ -46,7 +46,7 @@ pub fn begin(shared: &Arc<Shared>) -> Result<(), String> {
 }
 
 /// Plays the same round under Raft: the same purchases at the same instants, and the same faults.
-pub fn replay(shared: &Arc<Shared>) {
+pub(crate) fn replay(shared: &Arc<Shared>) {
     let played = shared.change(|class| {
         let played = class.runs.first().filter(|_| class.phase == Phase::Closed).map(Run::recording)?;
         class.phase = Phase::Replaying;
@@ -60,7 +60,7 @@ pub fn replay(shared: &Arc<Shared>) {
 }
 
 /// Clears the stage for another round.
-pub fn clear(class: &mut Class) {
+pub(crate) fn clear(class: &mut Class) {
     if matches!(class.phase, Phase::Closed | Phase::Compared) {
         (class.round, class.runs, class.phase) = (None, Arc::default(), Phase::Joining);
     }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 /// How many may play: the playground runs no more clients, and a saved round is to be opened there.
-pub const PLACES: usize = 64;
+pub(crate) const PLACES: usize = 64;
 /// How many phones may come from one address, so that one of them cannot take all places. Where a whole class has one address
 /// (behind a router of its own), it fits.
 const FROM_ONE_ADDRESS: usize = PLACES / 2;
@@ -46,7 +46,7 @@ const BOTS: [&str; 20] = [
 
 /// Somebody who plays.
 #[derive(Debug, Clone)]
-pub struct Player {
+pub(crate) struct Player {
     /// Unique in this class.
     pub id: u32,
     /// Unique among those who play.
@@ -59,7 +59,7 @@ pub struct Player {
 
 /// What a player buys with.
 #[derive(Debug, Clone)]
-pub enum Hand {
+pub(crate) enum Hand {
     /// A phone in the room.
     Phone(Phone),
     /// A key of the teacher's keyboard.
@@ -70,7 +70,7 @@ pub enum Hand {
 
 /// What is known of a phone.
 #[derive(Debug, Clone)]
-pub struct Phone {
+pub(crate) struct Phone {
     /// It shows this with every request, and nobody else knows it.
     token: String,
     address: IpAddr,
@@ -81,7 +81,7 @@ pub struct Phone {
 
 /// Why a phone's request is not answered.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Refused {
+pub(crate) enum Refused {
     /// No player has this token.
     Unknown,
     /// It asks too often.
@@ -90,14 +90,14 @@ pub enum Refused {
 
 /// All who play.
 #[derive(Default)]
-pub struct Players {
+pub(crate) struct Players {
     players: Vec<Player>,
     last_id: u32,
 }
 
 impl Players {
     /// All of them, in the order in which they came.
-    pub fn iter(&self) -> impl Iterator<Item = &Player> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Player> {
         self.players.iter()
     }
 
@@ -105,7 +105,7 @@ impl Players {
     ///
     /// # Errors
     /// In a sentence for whoever holds the phone.
-    pub fn join(&mut self, name: &str, address: IpAddr, now: Instant) -> Result<String, String> {
+    pub(crate) fn join(&mut self, name: &str, address: IpAddr, now: Instant) -> Result<String, String> {
         let name: String = name.split_whitespace().collect::<Vec<_>>().join(" ");
         if name.chars().count() > NAME || name.contains(acts) || !name.contains(char::is_alphabetic) {
             return Err(format!("A name has 1 to {NAME} letters."));
@@ -137,7 +137,7 @@ impl Players {
     ///
     /// # Errors
     /// If nobody has it, or it comes too often.
-    pub fn asks(&mut self, token: &str, now: Instant) -> Result<u32, Refused> {
+    pub(crate) fn asks(&mut self, token: &str, now: Instant) -> Result<u32, Refused> {
         for player in &mut self.players {
             if let Hand::Phone(phone) = &mut player.hand
                 && phone.token == token
@@ -156,7 +156,7 @@ impl Players {
     }
 
     /// The players of the keyboard come, or go.
-    pub fn toggle_keyboard(&mut self) {
+    pub(crate) fn toggle_keyboard(&mut self) {
         let before = self.players.len();
         self.players.retain(|player| !matches!(player.hand, Hand::Key(_)));
         if self.players.len() == before {
@@ -167,7 +167,7 @@ impl Players {
     }
 
     /// Bots come until there are twenty players, or all of them go.
-    pub fn toggle_bots(&mut self) {
+    pub(crate) fn toggle_bots(&mut self) {
         let before = self.players.len();
         self.players.retain(|player| !matches!(player.hand, Hand::Bot));
         if self.players.len() == before {
@@ -179,7 +179,7 @@ impl Players {
     }
 
     /// Sends somebody out. Their phone has to join again.
-    pub fn remove(&mut self, id: u32) {
+    pub(crate) fn remove(&mut self, id: u32) {
         self.players.retain(|player| player.id != id);
     }
 

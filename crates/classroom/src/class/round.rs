@@ -21,7 +21,7 @@ const CLICKS: u32 = 100;
 
 /// What the teacher can break.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
+pub(crate) enum Part {
     /// Between the data centres.
     Cable,
     /// A server, by its name.
@@ -31,7 +31,7 @@ pub enum Part {
 /// The worst that the teacher has done to a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Harm {
+pub(crate) enum Harm {
     /// Nothing.
     None,
     /// Servers died, and a majority could still reach each other.
@@ -44,7 +44,7 @@ pub enum Harm {
 
 /// A server as the run has it now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Server {
+pub(crate) struct Server {
     /// Its name.
     pub name: String,
     /// Its site's number.
@@ -56,7 +56,7 @@ pub struct Server {
 }
 
 /// A sale, while it goes on and afterwards.
-pub struct Round {
+pub(crate) struct Round {
     /// What is run.
     pub scenario: Scenario,
     /// Which one it is in this class; also its seed.
@@ -91,7 +91,7 @@ impl Round {
     ///
     /// # Errors
     /// If a side has none.
-    pub fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, String> {
+    pub(crate) fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, String> {
         let mut scenario = find("seat-14c").expect("it is embedded").prefer_fast();
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
@@ -142,35 +142,35 @@ impl Round {
     }
 
     /// The seat that is on sale, by its number.
-    pub fn on_sale(&self) -> Option<u32> {
+    pub(crate) fn on_sale(&self) -> Option<u32> {
         let since = self.now_ms.checked_sub(self.scenario.workload.start_ms).filter(|_| !self.is_closed)?;
         Some((since / self.seat_ms()) as u32)
     }
 
     /// How many seconds are left.
-    pub fn left_s(&self) -> u64 {
+    pub(crate) fn left_s(&self) -> u64 {
         if self.is_closed { 0 } else { (self.scenario.timing.duration_ms - self.now_ms).div_ceil(1000) }
     }
 
     /// What a seat is called.
-    pub fn seat(&self, seat: u32) -> &str {
+    pub(crate) fn seat(&self, seat: u32) -> &str {
         &self.scenario.names.keys[seat as usize]
     }
 
     /// The client of a player.
-    pub fn client(&self, player: u32) -> Option<u32> {
+    pub(crate) fn client(&self, player: u32) -> Option<u32> {
         self.customers.iter().position(|customer| customer.id == player).map(|client| client as u32)
     }
 
     /// A player wants the seat of this name, and no other that may be on sale by now.
-    pub fn wants(&mut self, player: u32, seat: &str) {
+    pub(crate) fn wants(&mut self, player: u32, seat: &str) {
         if self.on_sale().is_some_and(|on_sale| self.seat(on_sale) == seat) {
             self.buys(player);
         }
     }
 
     /// A player wants what is on sale. Each asks for one seat at a time, and once for each.
-    pub fn buys(&mut self, player: u32) {
+    pub(crate) fn buys(&mut self, player: u32) {
         let Some((on_sale, client)) = self.on_sale().zip(self.client(player)) else { return };
         let waits = self.endings.iter().any(|((_, other), ending)| *other == client && *ending == Ending::Asking);
         if !waits && !self.endings.contains_key(&(on_sale, client)) {
@@ -180,7 +180,7 @@ impl Round {
     }
 
     /// The teacher breaks what is whole, or mends what is broken.
-    pub fn toggle(&mut self, part: Part) {
+    pub(crate) fn toggle(&mut self, part: Part) {
         let exists = match &part {
             Part::Cable => true,
             Part::Server(name) => self.servers.iter().any(|server| server.name == *name),
@@ -212,7 +212,7 @@ impl Round {
     }
 
     /// Seats that were sold before anything was broken, and under Raft to somebody else.
-    pub fn changed_hands(&self) -> Vec<&str> {
+    pub(crate) fn changed_hands(&self) -> Vec<&str> {
         let [pair, raft] = &self.books[..] else { return Vec::new() };
         let whole = self.harmed.map_or(pair.list.len(), |seat| seat as usize);
         let owners = pair.list.iter().zip(&raft.list).take(whole).zip(0..);
@@ -220,13 +220,13 @@ impl Round {
     }
 
     /// Nobody buys any more, and all is mended.
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.is_closed = true;
         self.broken.clear();
     }
 
     /// A step of the run begins: who buys what now.
-    pub fn step(&mut self, now_ms: u64) -> Vec<(u32, Key)> {
+    pub(crate) fn step(&mut self, now_ms: u64) -> Vec<(u32, Key)> {
         self.now_ms = now_ms;
         if now_ms >= self.scenario.timing.duration_ms {
             self.close();
@@ -241,14 +241,14 @@ impl Round {
     }
 
     /// A purchase has ended.
-    pub fn ended(&mut self, operation: &Operation) {
+    pub(crate) fn ended(&mut self, operation: &Operation) {
         let buyer = |purchase: u64| self.buyers.get((purchase as usize).checked_sub(1)?).copied();
         let ending = Ending::of(operation, buyer);
         self.endings.insert((operation.key().0, operation.client), ending);
     }
 
     /// A player was sent out: their name is shown nowhere any more.
-    pub fn forget(&mut self, player: u32) {
+    pub(crate) fn forget(&mut self, player: u32) {
         if let Some(client) = self.client(player) {
             let name = format!("customer {}", client + 1);
             self.scenario.names.clients[client as usize].clone_from(&name);

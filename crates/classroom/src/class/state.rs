@@ -16,7 +16,7 @@ const NEWS: Duration = Duration::from_secs(25);
 /// How far a round is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Phase {
+pub(crate) enum Phase {
     /// Players join.
     Joining,
     /// Seats are on sale.
@@ -32,7 +32,7 @@ pub enum Phase {
 }
 
 /// A class that plays.
-pub struct Class {
+pub(crate) struct Class {
     /// Who plays.
     pub players: Players,
     /// How far the latest round is.
@@ -48,39 +48,39 @@ pub struct Class {
 }
 
 /// The class, and who waits for news of it.
-pub struct Shared {
+pub(crate) struct Shared {
     class: Mutex<Class>,
     changes: watch::Sender<()>,
 }
 
 impl Shared {
     /// A class that nobody has joined.
-    pub fn new(length_ms: u64) -> Arc<Shared> {
+    pub(crate) fn new(length_ms: u64) -> Arc<Shared> {
         let players = Players::default();
         let class = Class { players, phase: Phase::Joining, round: None, runs: Arc::default(), rounds: 0, length_ms };
         Arc::new(Shared { class: Mutex::new(class), changes: watch::Sender::new(()) })
     }
 
     /// Looks at the class, or changes what no page shows.
-    pub fn with<T>(&self, act: impl FnOnce(&mut Class) -> T) -> T {
+    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Class) -> T) -> T {
         // One request or run that panicked does not stop the others.
         act(&mut self.class.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Changes the class, and tells everybody.
-    pub fn change<T>(&self, act: impl FnOnce(&mut Class) -> T) -> T {
+    pub(crate) fn change<T>(&self, act: impl FnOnce(&mut Class) -> T) -> T {
         let changed = self.with(act);
         self.tell();
         changed
     }
 
     /// Tells everybody that the class has changed.
-    pub fn tell(&self) {
+    pub(crate) fn tell(&self) {
         self.changes.send_replace(());
     }
 
     /// What `view` shows, in JSON, as soon as that is not what the asker `knows`: with a text that names it.
-    pub async fn news(&self, knows: &str, view: impl Fn(&Class) -> String) -> String {
+    pub(crate) async fn news(&self, knows: &str, view: impl Fn(&Class) -> String) -> String {
         let mut changes = self.changes.subscribe();
         let until = Instant::now() + NEWS;
         loop {
@@ -94,6 +94,6 @@ impl Shared {
 }
 
 /// A view in JSON.
-pub fn written(view: &impl Serialize) -> String {
+pub(crate) fn written(view: &impl Serialize) -> String {
     serde_json::to_string(view).expect("a view is JSON")
 }

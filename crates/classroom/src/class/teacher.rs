@@ -111,7 +111,7 @@ struct Cell<'a> {
 }
 
 /// The teacher's paths; `address` is where the phones go.
-pub fn router(shared: Arc<Shared>, address: &str) -> Router {
+pub(crate) fn router(shared: Arc<Shared>, address: &str) -> Router {
     let code = QrCode::new(address).expect("an address is short enough");
     let drawn = code.render::<svg::Color>().min_dimensions(200, 200).build();
     let drawn = drawn.split_once("?>").map_or(drawn.as_str(), |(_, svg)| svg).to_owned();

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::path::Path;
 
 /// Writes an answer's file; one that is there already stays.
-pub fn hand_in(answer: &HandedIn, path: &Path) -> Result<(), Failure> {
+pub(crate) fn hand_in(answer: &HandedIn, path: &Path) -> Result<(), Failure> {
     let refused = |error| Failure::Harness(format!("{}: {error}", path.display()));
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder).map_err(refused)?;
@@ -19,7 +19,7 @@ pub fn hand_in(answer: &HandedIn, path: &Path) -> Result<(), Failure> {
 const LONGEST: u64 = 64 << 10;
 
 /// Reads an answer's file; why it cannot be one, if so.
-pub fn read(file: &Path) -> Result<HandedIn, String> {
+pub(crate) fn read(file: &Path) -> Result<HandedIn, String> {
     let metadata = file.metadata().map_err(|error| error.to_string())?;
     if !metadata.is_file() {
         return Err("it is no file".to_owned());

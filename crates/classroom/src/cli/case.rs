@@ -10,7 +10,7 @@ use schism_cli::{Exit, Failure, Terminal};
 use std::io::IsTerminal;
 
 /// Tells the case, answers what is asked for, and judges.
-pub fn solve(case: Case, seed: u64, steps: &Steps, terminal: &mut Terminal) -> Result<Exit, Failure> {
+pub(crate) fn solve(case: Case, seed: u64, steps: &Steps, terminal: &mut Terminal) -> Result<Exit, Failure> {
     let case = &case.told(seed);
     let (mut cause, mut cure) = steps.check(case).map_err(usage)?;
     if !terminal.json {

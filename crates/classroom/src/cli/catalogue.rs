@@ -8,7 +8,7 @@ use schism_viewer::style::hang;
 use serde_json::json;
 
 /// Shows the lessons, then the cases.
-pub fn list(terminal: &mut Terminal) -> Result<Exit, Failure> {
+pub(crate) fn list(terminal: &mut Terminal) -> Result<Exit, Failure> {
     let (lessons, cases) = (stories::catalogue(), case::cases());
     if terminal.json {
         for StoryFile { name, title, lesson, model, .. } in &lessons {

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 /// Arguments of `cargo classroom lesson grade`.
 #[derive(Args)]
-pub struct Grade {
+pub(crate) struct Grade {
     /// The folder with the answers; folders within it are looked through, too.
     folder: PathBuf,
     /// Print comma-separated values.
@@ -76,7 +76,7 @@ struct Row {
 
 impl Grade {
     /// Grades every file: 0 if all could be scored, else 1.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let files = answers(&self.folder)?;
         if files.is_empty() {
             let folder = self.folder.display();

@@ -6,13 +6,13 @@ use schism_cli::{Failure, Terminal};
 use std::io::{IsTerminal, stderr, stdin};
 
 /// A complaint about an argument.
-pub fn usage(complaint: Complaint) -> Failure {
+pub(crate) fn usage(complaint: Complaint) -> Failure {
     Failure::Usage(complaint.to_string())
 }
 
 /// Says on standard error, before the work begins, that it takes a while: with a bar on a terminal, elsewhere with a line.
 /// The work tells of each step that is done.
-pub fn working<T>(terminal: &Terminal, steps: usize, work: impl FnOnce(&(dyn Fn() + Sync)) -> T) -> T {
+pub(crate) fn working<T>(terminal: &Terminal, steps: usize, work: impl FnOnce(&(dyn Fn() + Sync)) -> T) -> T {
     const WHAT: &str = "Simulating";
     if !stderr().is_terminal() {
         warn(&format!("{WHAT} ..."));
@@ -25,12 +25,12 @@ pub fn working<T>(terminal: &Terminal, steps: usize, work: impl FnOnce(&(dyn Fn(
 }
 
 /// Prints text, without the characters that the terminal cannot show.
-pub fn show(terminal: &mut Terminal, text: &str) -> Result<(), Failure> {
+pub(crate) fn show(terminal: &mut Terminal, text: &str) -> Result<(), Failure> {
     terminal.print(&terminal.style.plain_text(text))
 }
 
 /// Prompts for a line until `parse` accepts one. Fails if the input ends.
-pub fn prompt<T>(
+pub(crate) fn prompt<T>(
     terminal: &mut Terminal,
     text: &str,
     mut parse: impl FnMut(&str) -> Result<T, Complaint>,

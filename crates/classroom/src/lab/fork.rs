@@ -6,7 +6,7 @@ use serde::Serialize;
 
 /// Where a system's run parts from the one that it was forked from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Parting {
+pub(crate) struct Parting {
     /// The system.
     pub system: String,
     /// How many events both have, from the beginning.
@@ -16,7 +16,7 @@ pub struct Parting {
 }
 
 /// Where runs of the same systems part, in the order of the systems.
-pub fn partings(base: &[Run], fork: &[Run]) -> Vec<Parting> {
+pub(crate) fn partings(base: &[Run], fork: &[Run]) -> Vec<Parting> {
     base.iter().zip(fork).map(|(base, fork)| parting(base, fork)).collect()
 }
 

@@ -48,7 +48,7 @@ const HEAD_BYTES: usize = 64 << 10;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The connections that a server has at once.
-pub struct Connections {
+pub(crate) struct Connections {
     /// How many; more wait to be accepted.
     pub most: usize,
     /// How many from one address; more are closed.
@@ -106,13 +106,13 @@ impl Queue {
 
 /// Serves the playground to every client of `listener`, `jobs` runs at once, until the process ends; and with it `more`, which
 /// is answered to the same browsers only.
-pub async fn serve(listener: TcpListener, jobs: usize, more: Router) -> Infallible {
+pub(crate) async fn serve(listener: TcpListener, jobs: usize, more: Router) -> Infallible {
     serve_bounded(listener, router(Queue::new(jobs), more), &OWN).await
 }
 
 /// Serves `router` to every client of `listener`, one request a connection, until the process ends. Each request carries the
 /// [`IpAddr`] that it comes from.
-pub async fn serve_bounded(listener: TcpListener, router: Router, bounds: &Connections) -> Infallible {
+pub(crate) async fn serve_bounded(listener: TcpListener, router: Router, bounds: &Connections) -> Infallible {
     let places = Arc::new(Semaphore::new(bounds.most));
     let mut connections = JoinSet::new();
     let mut open: BTreeMap<IpAddr, usize> = BTreeMap::new();
@@ -195,13 +195,13 @@ fn policy(index: &str) -> String {
 }
 
 /// A text of some media type, which no browser keeps.
-pub fn typed(media: &'static str, text: impl Into<Body>) -> Response {
+pub(crate) fn typed(media: &'static str, text: impl Into<Body>) -> Response {
     let media = format!("{media}; charset=utf-8");
     ([(header::CONTENT_TYPE, media), (header::CACHE_CONTROL, "no-store".to_owned())], text.into()).into_response()
 }
 
 /// A refusal, in a sentence.
-pub fn refused(status: StatusCode, message: &str) -> Response {
+pub(crate) fn refused(status: StatusCode, message: &str) -> Response {
     (status, typed("application/json", refusal(message))).into_response()
 }
 
@@ -248,7 +248,7 @@ async fn question(queue: &Queue, request: Request) -> Result<Question, (StatusCo
 }
 
 /// Reads a request's JSON. Nothing of it is buffered before its length is known and, if it is long, `large` has room for it.
-pub async fn json(
+pub(crate) async fn json(
     request: Request,
     most_bytes: usize,
     large: Option<&Semaphore>,

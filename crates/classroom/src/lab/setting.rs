@@ -11,25 +11,25 @@ use serde::Deserialize;
 /// Limits of one question: runs that a browser's tab, or a laptop that serves a class, does in seconds.
 mod limits {
     /// Simulated milliseconds.
-    pub const DURATION_MS: u64 = 120_000;
+    pub(crate) const DURATION_MS: u64 = 120_000;
     /// Operations in all.
-    pub const OPERATIONS: u32 = 10_000;
+    pub(crate) const OPERATIONS: u32 = 10_000;
     /// Nodes.
-    pub const NODES: usize = 9;
+    pub(crate) const NODES: usize = 9;
     /// Clients.
-    pub const CLIENTS: usize = 64;
+    pub(crate) const CLIENTS: usize = 64;
     /// Faults.
-    pub const FAULTS: usize = 200;
+    pub(crate) const FAULTS: usize = 200;
     /// Systems side by side.
-    pub const SYSTEMS: usize = 7;
+    pub(crate) const SYSTEMS: usize = 7;
     /// Keys: every node holds all of them, and the checks go through them one by one.
-    pub const KEYS: u32 = 1_000;
+    pub(crate) const KEYS: u32 = 1_000;
     /// Messages that the chaos layer acts upon by name.
-    pub const MESSAGE_FAULTS: usize = 10_000;
+    pub(crate) const MESSAGE_FAULTS: usize = 10_000;
     /// Simulated milliseconds of the longest election time-out: ten of them pass before a run is given up.
-    pub const ELECTION_MS: u64 = 30_000;
+    pub(crate) const ELECTION_MS: u64 = 30_000;
     /// Times that a flapping link goes up or down.
-    pub const FLAPS: u64 = 10_000;
+    pub(crate) const FLAPS: u64 = 10_000;
 }
 
 /// The longest question in bytes: two settings (a fork names its origin too), each a scenario file in explicit form with

@@ -17,59 +17,59 @@ use schism::trace::{HostId, What};
 use std::collections::BTreeSet;
 
 /// The embedded scenario of this name.
-pub fn scenario(name: &str) -> Scenario {
+pub(crate) fn scenario(name: &str) -> Scenario {
     find(name).expect("a story's scenario is embedded").prefer_fast()
 }
 
 /// A site with nodes and clients.
-pub fn site(name: &str, nodes: u16, clients: u16) -> Site {
+pub(crate) fn site(name: &str, nodes: u16, clients: u16) -> Site {
     Site { name: name.into(), nodes, clients, witness: false, standby: false }
 }
 
 /// How many of `voters` are a majority.
-pub fn majority(voters: u16) -> u16 {
+pub(crate) fn majority(voters: u16) -> u16 {
     voters / 2 + 1
 }
 
 /// A cut between two groups of hosts.
-pub fn cut(groups: [&[&str]; 2], at_s: f64, for_s: f64) -> Fault {
+pub(crate) fn cut(groups: [&[&str]; 2], at_s: f64, for_s: f64) -> Fault {
     let targets = |names: &[&str]| names.iter().map(|name| Target(name.to_string())).collect();
     lasting(at_s, for_s, Partition { groups: groups.map(targets).to_vec() }.into())
 }
 
 /// How long after a cut every node has reacted to it, in maximum election time-outs.
-pub const SETTLED: f64 = 3.0;
+pub(crate) const SETTLED: f64 = 3.0;
 /// How long clients go on after the last fault, in seconds.
 const AFTER_S: f64 = 8.0;
 
 /// How long a client waits for an answer, in seconds.
-pub fn timeout_s(scenario: &Scenario) -> f64 {
+pub(crate) fn timeout_s(scenario: &Scenario) -> f64 {
     scenario.timing.operation_timeout_ms as f64 / 1000.0
 }
 
 /// The part of a cut in which every node has reacted to it, in seconds. It ends a client's time-out before the cut
 /// does, so that no operation offered in it can still be answered in time when the cut ends.
-pub fn settled_s(scenario: &Scenario, cut_at_s: f64, cut_s: f64) -> (f64, f64) {
+pub(crate) fn settled_s(scenario: &Scenario, cut_at_s: f64, cut_s: f64) -> (f64, f64) {
     let election_s = scenario.timing.election_max_ms as f64 / 1000.0;
     (cut_at_s + SETTLED * election_s, cut_at_s + cut_s - timeout_s(scenario))
 }
 
 /// The figures that describe a cut in the scenario `split-brain`, and the period that is measured in it.
-pub fn cut_figures(cut_at_s: f64, cut_s: f64) -> Vec<Figure> {
+pub(crate) fn cut_figures(cut_at_s: f64, cut_s: f64) -> Vec<Figure> {
     let scenario = scenario("split-brain");
     let (from_s, until_s) = settled_s(&scenario, cut_at_s, cut_s);
     vec![("healed_s", cut_at_s + cut_s), ("from_s", from_s), ("until_s", until_s), ("timeout_s", timeout_s(&scenario))]
 }
 
 /// Makes a scenario as long as its faults need, with as many operations a second as before.
-pub fn last_until(scenario: &mut Scenario, fault_ends_s: f64) {
+pub(crate) fn last_until(scenario: &mut Scenario, fault_ends_s: f64) {
     let (before_ms, ms) = (scenario.timing.duration_ms, ((fault_ends_s + AFTER_S) * 1000.0) as u64);
     scenario.workload.operations = (u64::from(scenario.workload.operations) * ms / before_ms) as u32;
     scenario.timing.duration_ms = ms;
 }
 
 /// Runs a system under a scenario, for one variant of a story.
-pub fn judged(
+pub(crate) fn judged(
     scenario: &Scenario,
     system: System,
     setup: &Setup,
@@ -98,7 +98,7 @@ fn lives(run: &Run) -> Vec<Life> {
 
 /// The operations that some clients offered in a period.
 #[derive(Debug, Clone, Copy)]
-pub struct Offered<'a> {
+pub(crate) struct Offered<'a> {
     /// Clients of these sites.
     pub sites: &'a [&'a str],
     /// Planned at or after the first instant and before the second, in seconds.
@@ -109,7 +109,7 @@ pub struct Offered<'a> {
 
 /// The percentage of the operations offered that were served in time: acknowledged within the client's time-out of the
 /// planned instant. An operation that is never sent, because its client is stuck in the one before, is not served.
-pub fn served(run: &Run, offered: Offered<'_>) -> f64 {
+pub(crate) fn served(run: &Run, offered: Offered<'_>) -> f64 {
     let Offered { sites, period_s: (from_s, until_s), writes } = offered;
     let clients = run.scenario.client_sites();
     let of_site = |client: u32| {
@@ -131,17 +131,17 @@ pub fn served(run: &Run, offered: Offered<'_>) -> f64 {
 }
 
 /// 1 if true, 0 if not: the measurement of a claim that something happens.
-pub fn yes(it_is: bool) -> f64 {
+pub(crate) fn yes(it_is: bool) -> f64 {
     f64::from(u8::from(it_is))
 }
 
 /// Whether a split-brain was certified.
-pub fn forked(outcome: &Outcome) -> bool {
+pub(crate) fn forked(outcome: &Outcome) -> bool {
     outcome.conflicting_acks > 0
 }
 
 /// What clients of each site saw while faults began: two seconds at a time.
-pub fn seen(run: &Run) -> Table {
+pub(crate) fn seen(run: &Run) -> Table {
     let sites: Vec<&str> =
         run.scenario.sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
     let mut header = vec!["offered at second"];
@@ -163,7 +163,7 @@ pub fn seen(run: &Run) -> Table {
 }
 
 /// For how long each node has heard nothing, at an instant, in seconds: what its log would show, and all that it knows.
-pub fn silence(run: &Run, at_s: f64) -> Table {
+pub(crate) fn silence(run: &Run, at_s: f64) -> Table {
     let at_ns = (at_s * 1e9) as u64;
     let nodes: Vec<HostId> = run.trace.node_ids().collect();
     let mut header = vec!["heard by".to_string()];

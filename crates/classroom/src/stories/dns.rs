@@ -7,7 +7,7 @@ use hickory_proto::rr::rdata::{A, NS};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use rand::RngExt;
 use schism::host::Host;
-pub use schism::host::address::{address, host_at};
+pub(crate) use schism::host::address::{address, host_at};
 use schism::trace::HostId;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
@@ -20,7 +20,7 @@ const DELEGATIONS: usize = 4;
 
 /// What a server says about a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub(crate) enum Answer {
     /// Its address, for so many seconds.
     Address(Ipv4Addr, u32),
     /// Ask the server at this address, for so many seconds.
@@ -75,7 +75,7 @@ fn read(message: &Message) -> Answer {
 }
 
 /// Asks a server once, from a socket of its own; `None` if no answer comes in time.
-pub async fn ask(host: &Host, server: HostId, name: &str, timeout: Duration) -> Option<Answer> {
+pub(crate) async fn ask(host: &Host, server: HostId, name: &str, timeout: Duration) -> Option<Answer> {
     let socket = host.datagrams(None).ok()?;
     let id = host.with_rng(|rng| rng.random());
     let (asked, there_ns) =
@@ -99,7 +99,7 @@ pub async fn ask(host: &Host, server: HostId, name: &str, timeout: Duration) -> 
 }
 
 /// Answers questions for ever, each in a task of its own.
-pub async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Answer + 'static) {
+pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Answer + 'static) {
     let handler = Rc::new(handler);
     let socket = Rc::new(host.datagrams(Some(PORT)).expect("a process has its port to itself"));
     loop {
@@ -116,19 +116,19 @@ pub async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Answer + 
 
 /// Resolves names from the root on, and remembers which server is responsible.
 #[derive(Debug, Clone, Copy)]
-pub struct Recursion {
+pub(crate) struct Recursion {
     /// The server to ask first.
     server: HostId,
 }
 
 impl Recursion {
     /// One that knows the root only.
-    pub fn from_root(root: HostId) -> Recursion {
+    pub(crate) fn from_root(root: HostId) -> Recursion {
         Recursion { server: root }
     }
 
     /// Follows delegations to the name's address and its TTL in seconds. `None`: no answer in time, or a failure.
-    pub async fn resolve(&mut self, host: &Host, name: &str, timeout: Duration) -> Option<(Ipv4Addr, u32)> {
+    pub(crate) async fn resolve(&mut self, host: &Host, name: &str, timeout: Duration) -> Option<(Ipv4Addr, u32)> {
         for _ in 0..=DELEGATIONS {
             match ask(host, self.server, name, timeout).await? {
                 Answer::Address(address, ttl_s) => return Some((address, ttl_s)),

@@ -21,7 +21,7 @@ const PORT: u16 = 80;
 
 /// Starts hyper's tasks as tasks of a host.
 #[derive(Clone)]
-pub struct HostExecutor(pub Host);
+pub(crate) struct HostExecutor(pub Host);
 
 impl<F: Future<Output: 'static> + 'static> hyper::rt::Executor<F> for HostExecutor {
     fn execute(&self, future: F) {
@@ -30,7 +30,7 @@ impl<F: Future<Output: 'static> + 'static> hyper::rt::Executor<F> for HostExecut
 }
 
 /// What a server answers: a status and a body.
-pub struct Reply {
+pub(crate) struct Reply {
     /// The status.
     pub status: StatusCode,
     /// The body.
@@ -39,18 +39,18 @@ pub struct Reply {
 
 impl Reply {
     /// 200 without a body.
-    pub fn ok() -> Reply {
+    pub(crate) fn ok() -> Reply {
         Reply::with(StatusCode::OK)
     }
 
     /// A status without a body.
-    pub fn with(status: StatusCode) -> Reply {
+    pub(crate) fn with(status: StatusCode) -> Reply {
         Reply { status, body: Bytes::new() }
     }
 }
 
 /// Serves requests for ever; the handler is given the path.
-pub async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Reply + 'static) {
+pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Reply + 'static) {
     let handler = Rc::new(handler);
     let listener = host.listen(PORT).expect("a process has its port to itself");
     loop {
@@ -78,23 +78,23 @@ pub async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Reply + '
 }
 
 /// The first `N` numbers in a path or a body, in which they are separated by `/` or a space. Those that are missing are 0.
-pub fn numbers<const N: usize>(text: &str) -> [u64; N] {
+pub(crate) fn numbers<const N: usize>(text: &str) -> [u64; N] {
     let mut numbers = text.split(['/', ' ']).filter_map(|part| part.parse().ok());
     std::array::from_fn(|_| numbers.next().unwrap_or_default())
 }
 
 /// Sends one request on a new connection. Fails if the connection cannot be opened or ends early.
-pub async fn get(host: &Host, server: &str, path: &str) -> io::Result<Reply> {
+pub(crate) async fn get(host: &Host, server: &str, path: &str) -> io::Result<Reply> {
     Connection::open(host, server).await?.get(path).await
 }
 
 /// Like [`get`], but `None` unless the status 200 arrives within `timeout_s`.
-pub async fn get_ok(host: &Host, server: &str, path: &str, timeout_s: f64) -> Option<Reply> {
+pub(crate) async fn get_ok(host: &Host, server: &str, path: &str, timeout_s: f64) -> Option<Reply> {
     within(timeout_s, get(host, server, path)).await?.ok().filter(|reply| reply.status == StatusCode::OK)
 }
 
 /// A client's connection, kept alive while this lives.
-pub struct Connection {
+pub(crate) struct Connection {
     requests: SendRequest<Empty<Bytes>>,
     host: Host,
     server: HostId,
@@ -106,7 +106,7 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Host::connect`].
-    pub async fn open(host: &Host, server: &str) -> io::Result<Connection> {
+    pub(crate) async fn open(host: &Host, server: &str) -> io::Result<Connection> {
         let fabric = host.fabric();
         let ways_ns = fabric.host(server).map_or(0, |to| fabric.round_trip(host.id(), to).as_nanos() as u64);
         let leg = Leg::begin(host, None, &format!("connects to {server}"), ways_ns);
@@ -123,7 +123,7 @@ impl Connection {
     }
 
     /// Whether another request can be sent.
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         !self.requests.is_closed()
     }
 
@@ -131,7 +131,7 @@ impl Connection {
     ///
     /// # Errors
     /// If the connection ends first.
-    pub async fn get(&mut self, path: &str) -> io::Result<Reply> {
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<Reply> {
         self.requests.ready().await.map_err(io::Error::other)?;
         let request = Request::get(path).header("host", "story").body(Empty::new()).map_err(io::Error::other)?;
         let fabric = self.host.fabric();

@@ -155,7 +155,7 @@ pub(super) fn note(host: &Host, part: Part, what: &str) {
 
 impl Ticket {
     /// What begins at an instant, which may be a later one: work is booked ahead.
-    pub fn begin(self, t_ns: u64, part: Part, what: &str) {
+    pub(crate) fn begin(self, t_ns: u64, part: Part, what: &str) {
         self.mark(Mark { t_ns, part, what: what.into(), least_ns: 0, is_note: false });
     }
 
@@ -202,7 +202,7 @@ pub(super) struct Leg {
 
 impl Leg {
     /// A message leaves now and takes `least_ns` if nothing happens to it. Who answers on `wire` works for the request.
-    pub fn begin(host: &Host, wire: Option<Wire>, what: &str, least_ns: u64) -> Leg {
+    pub(crate) fn begin(host: &Host, wire: Option<Wire>, what: &str, least_ns: u64) -> Leg {
         let ticket = ticket().map(|outer| {
             let ticket = BOOK.with_borrow_mut(|book| {
                 book.legs.push(LegState { within: Some(outer.leg), is_open: true });
@@ -218,7 +218,7 @@ impl Leg {
     }
 
     /// The answer is here.
-    pub fn answered(mut self) {
+    pub(crate) fn answered(mut self) {
         self.is_answered = true;
     }
 }

@@ -22,11 +22,11 @@ use std::sync::Arc;
 /// The port of every server.
 const PORT: u16 = 443;
 /// Bytes of a packet that are not a resource's: headers and seals of all protocols here, with a little to spare.
-pub const OVERHEAD: u16 = 40;
+pub(crate) const OVERHEAD: u16 = 40;
 
 /// How a browser speaks to a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// HTTP/1.1 over so many connections, each with one request at a time.
     One(u32),
     /// HTTP/2: all requests at once over one connection.
@@ -36,11 +36,11 @@ pub enum Protocol {
 }
 
 /// What is told of each packet that a server sends: its length.
-pub type Sent = Arc<dyn Fn(usize) + Send + Sync>;
+pub(crate) type Sent = Arc<dyn Fn(usize) + Send + Sync>;
 
 /// What a server and a browser have agreed on.
 #[derive(Clone)]
-pub struct Site {
+pub(crate) struct Site {
     /// The protocol.
     pub protocol: Protocol,
     /// The longest packet, in bytes, without the headers of IP, TCP and UDP.
@@ -64,7 +64,7 @@ impl Site {
 }
 
 /// Serves resources for ever; each is sent once `ready` has said so of its path.
-pub async fn serve<F>(host: Host, site: Site, ready: impl Fn(String) -> F + Clone + 'static)
+pub(crate) async fn serve<F>(host: Host, site: Site, ready: impl Fn(String) -> F + Clone + 'static)
 where
     F: Future<Output = ()> + 'static,
 {
@@ -85,7 +85,7 @@ where
 
 /// One resource, as a browser sees it.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Loaded {
+pub(crate) struct Loaded {
     /// When it was asked for.
     pub asked_ns: u64,
     /// When all of it had come.
@@ -93,7 +93,7 @@ pub struct Loaded {
 }
 
 /// A browser with its connections to one server.
-pub struct Browser {
+pub(crate) struct Browser {
     host: Host,
     server: HostId,
     site: Site,
@@ -105,7 +105,7 @@ impl Browser {
     ///
     /// # Errors
     /// If it cannot be reached.
-    pub async fn open(host: &Host, server: &str, site: Site) -> io::Result<Browser> {
+    pub(crate) async fn open(host: &Host, server: &str, site: Site) -> io::Result<Browser> {
         let asked = host.fabric().host(server).ok_or(io::ErrorKind::NotFound)?;
         let count = if let Protocol::One(connections) = site.protocol { connections } else { 1 };
         let mut opening = Vec::new();
@@ -124,7 +124,7 @@ impl Browser {
     ///
     /// # Errors
     /// If one does not come whole.
-    pub async fn load(&mut self, paths: Rc<[String]>) -> io::Result<Vec<Loaded>> {
+    pub(crate) async fn load(&mut self, paths: Rc<[String]>) -> io::Result<Vec<Loaded>> {
         let loaded = Rc::new(RefCell::new(vec![Loaded::default(); paths.len()]));
         let next = Rc::new(Cell::new(0));
         let workers = match &self.lanes[..] {

@@ -9,7 +9,7 @@ mod session;
 mod streams;
 
 use super::tls;
-pub use driver::{Connection, Endpoint};
+pub(crate) use driver::{Connection, Endpoint};
 use quinn_proto::congestion::{Controller, ControllerFactory};
 use quinn_proto::{
     ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, ServerConfig, TransportConfig, VarInt,
@@ -32,13 +32,13 @@ const STREAMS: u32 = 1 << 10;
 const WINDOW: u64 = 1 << 30;
 
 /// What is told of each datagram that an endpoint sends: its length.
-pub type Sent = Arc<dyn Fn(usize) + Send + Sync>;
+pub(crate) type Sent = Arc<dyn Fn(usize) + Send + Sync>;
 
 /// A server's endpoint, whose datagrams have this length at most.
 ///
 /// # Errors
 /// As [`Host::datagrams`].
-pub fn server(host: &Host, protocol: &[u8], datagram: u16, sent: Sent) -> io::Result<Endpoint> {
+pub(crate) fn server(host: &Host, protocol: &[u8], datagram: u16, sent: Sent) -> io::Result<Endpoint> {
     let mut crypto = tls::server(None);
     crypto.alpn_protocols = vec![protocol.to_vec()];
     let mut config = ServerConfig::new(Arc::new(Server(Arc::new(crypto))), Arc::new(NoTokens));
@@ -50,7 +50,7 @@ pub fn server(host: &Host, protocol: &[u8], datagram: u16, sent: Sent) -> io::Re
 ///
 /// # Errors
 /// If it cannot be reached.
-pub async fn connect(host: &Host, to: HostId, protocol: &[u8], datagram: u16) -> io::Result<Connection> {
+pub(crate) async fn connect(host: &Host, to: HostId, protocol: &[u8], datagram: u16) -> io::Result<Connection> {
     let mut crypto = tls::client(false);
     crypto.alpn_protocols = vec![protocol.to_vec()];
     let mut config = ClientConfig::new(Arc::new(Client(Arc::new(crypto))));

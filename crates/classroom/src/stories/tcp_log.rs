@@ -6,13 +6,13 @@ use crate::tcp::segment::Segment;
 use std::collections::BTreeMap;
 
 /// The logs of some hosts, by name.
-pub type Logs = BTreeMap<String, Vec<Entry>>;
+pub(crate) type Logs = BTreeMap<String, Vec<Entry>>;
 
 /// One connection, at the host where it began and at the other.
-pub type Ends = Vec<(String, Id)>;
+pub(crate) type Ends = Vec<(String, Id)>;
 
 /// The two ends of a connection that a host opened; one if no other host knows of it.
-pub fn exchange(logs: &Logs, opened_by: &str, id: Id) -> Ends {
+pub(crate) fn exchange(logs: &Logs, opened_by: &str, id: Id) -> Ends {
     let syn = |entry: &Entry| match entry.event {
         Event::Sent(segment) if segment.opens() => Some(segment),
         _ => None,
@@ -31,7 +31,7 @@ pub fn exchange(logs: &Logs, opened_by: &str, id: Id) -> Ends {
 }
 
 /// A connection as a table: a row for each instant at which something happened at one of its ends.
-pub fn timeline(title: &str, logs: &Logs, ends: &Ends) -> Table {
+pub(crate) fn timeline(title: &str, logs: &Logs, ends: &Ends) -> Table {
     let mut table = Table::new(title, &["ms", "at", "receives", "sends", "is then"]);
     let mut rows: BTreeMap<(u64, usize), [Vec<String>; 3]> = BTreeMap::new();
     for (end, (name, id)) in ends.iter().enumerate() {

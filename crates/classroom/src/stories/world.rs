@@ -21,7 +21,7 @@ use std::time::Duration;
 type Start = Box<dyn Fn(Host) -> Process>;
 
 /// A world to run.
-pub struct World {
+pub(crate) struct World {
     seed: u64,
     tick_ms: u64,
     duration_ms: u64,
@@ -31,25 +31,25 @@ pub struct World {
 }
 
 /// The host of this name.
-pub fn named(host: &Host, name: &str) -> HostId {
+pub(crate) fn named(host: &Host, name: &str) -> HostId {
     host.fabric().host(name).expect("the story has this host")
 }
 
 impl World {
     /// A world without hosts, in which a message between two hosts takes `latency_ms`.
-    pub fn new(seed: u64, tick_ms: u64, duration_s: f64, latency_ms: u64) -> World {
+    pub(crate) fn new(seed: u64, tick_ms: u64, duration_s: f64, latency_ms: u64) -> World {
         let duration_ms = (duration_s * 1000.0).round() as u64;
         World { seed, tick_ms, duration_ms, latency_ms, faults: Vec::new(), hosts: Vec::new() }
     }
 
     /// Adds faults.
-    pub fn faults(mut self, faults: &[Fault]) -> World {
+    pub(crate) fn faults(mut self, faults: &[Fault]) -> World {
         self.faults.extend_from_slice(faults);
         self
     }
 
     /// Adds a host.
-    pub fn host<F>(mut self, name: &str, process: impl Fn(Host) -> F + 'static) -> World
+    pub(crate) fn host<F>(mut self, name: &str, process: impl Fn(Host) -> F + 'static) -> World
     where
         F: Future<Output = ()> + 'static,
     {
@@ -61,7 +61,7 @@ impl World {
     ///
     /// # Errors
     /// As [`simulate`].
-    pub fn run(self) -> Result<Observed, RunError> {
+    pub(crate) fn run(self) -> Result<Observed, RunError> {
         let site = |(index, (name, _)): (usize, &(String, Start))| SiteHosts {
             name: name.clone(),
             nodes: vec![HostId(index as u16 + 1)],
@@ -97,44 +97,44 @@ impl World {
 }
 
 /// Seconds as the simulator counts them.
-pub fn ns(s: f64) -> u64 {
+pub(crate) fn ns(s: f64) -> u64 {
     (s * 1e9) as u64
 }
 
 /// A period in seconds as a range of nanoseconds.
-pub fn period_ns((from_s, until_s): (f64, f64)) -> Range<u64> {
+pub(crate) fn period_ns((from_s, until_s): (f64, f64)) -> Range<u64> {
     ns(from_s)..ns(until_s)
 }
 
 /// The number of instants that fall into a period, which is in seconds.
-pub fn count_in(instants_ns: &[u64], period_s: (f64, f64)) -> usize {
+pub(crate) fn count_in(instants_ns: &[u64], period_s: (f64, f64)) -> usize {
     instants_ns.iter().filter(|at_ns| period_ns(period_s).contains(*at_ns)).count()
 }
 
 /// The output of a future, or `None` if it takes longer than `timeout_s`.
-pub async fn within<F: Future>(timeout_s: f64, future: F) -> Option<F::Output> {
+pub(crate) async fn within<F: Future>(timeout_s: f64, future: F) -> Option<F::Output> {
     tokio::time::timeout(Duration::from_secs_f64(timeout_s), future).await.ok()
 }
 
 /// Independent loss of a share of the messages from one host to another, in parts per million.
-pub fn lossy(from: &str, to: &str, loss_ppm: u32) -> FaultKind {
+pub(crate) fn lossy(from: &str, to: &str, loss_ppm: u32) -> FaultKind {
     let (from, to) = (vec![Target(from.into())], vec![Target(to.into())]);
     Messages { from, to, kinds: Vec::new(), chaos: Chaos { loss_ppm, ..Chaos::NONE } }.into()
 }
 
 /// A fault, given its beginning and its length, both in seconds.
-pub fn lasting(at_s: f64, for_s: f64, kind: FaultKind) -> Fault {
+pub(crate) fn lasting(at_s: f64, for_s: f64, kind: FaultKind) -> Fault {
     let ms = |s: f64| (s * 1000.0).round() as u64;
     Fault { at_ms: ms(at_s), for_ms: Some(ms(for_s)), kind, when: None }
 }
 
 /// A machine without power, as a host that nothing reaches and that reaches nothing.
-pub fn dead(host: impl Into<String>) -> FaultKind {
+pub(crate) fn dead(host: impl Into<String>) -> FaultKind {
     Isolate { target: Target(host.into()), from_clients: true }.into()
 }
 
 /// Waits until an instant of simulated time.
-pub async fn sleep_until(host: &Host, t_ns: u64) {
+pub(crate) async fn sleep_until(host: &Host, t_ns: u64) {
     let now_ns = host.now_ns();
     if t_ns > now_ns {
         host.sleep(Duration::from_nanos(t_ns - now_ns)).await;
@@ -143,7 +143,7 @@ pub async fn sleep_until(host: &Host, t_ns: u64) {
 
 /// Requests at `per_s` a second from 0 on, one at a random place within each interval of 1 / `per_s`: the rate is exact,
 /// the instants are random.
-pub fn paced(stream: &mut Stream, per_s: f64, until_s: f64, kind: u32) -> Vec<Arrival> {
+pub(crate) fn paced(stream: &mut Stream, per_s: f64, until_s: f64, kind: u32) -> Vec<Arrival> {
     let count = (per_s * until_s).floor() as u64;
     let interval_us = 1e6 / per_s;
     let at = |number: u64, place: f64| ((number as f64 + place) * interval_us) as u64;
@@ -151,7 +151,7 @@ pub fn paced(stream: &mut Stream, per_s: f64, until_s: f64, kind: u32) -> Vec<Ar
 }
 
 /// The same from 0 on, and after that a rush: at another rate, for so long.
-pub fn paced_with_rush(
+pub(crate) fn paced_with_rush(
     stream: &mut Stream,
     (per_s, until_s): (f64, f64),
     (rush_per_s, rush_s): (f64, f64),
@@ -164,7 +164,7 @@ pub fn paced_with_rush(
 }
 
 /// Independent requests at `per_s` a second (a Poisson process).
-pub fn poisson(stream: &mut Stream, per_s: f64, until_s: f64, kind: u32) -> Vec<Arrival> {
+pub(crate) fn poisson(stream: &mut Stream, per_s: f64, until_s: f64, kind: u32) -> Vec<Arrival> {
     let mut at_s = 0.0;
     let mut arrivals = Vec::new();
     loop {
@@ -178,32 +178,32 @@ pub fn poisson(stream: &mut Stream, per_s: f64, until_s: f64, kind: u32) -> Vec<
 }
 
 /// Assigns each request a random kind below `kinds`, such as its client.
-pub fn dealt(mut load: Vec<Arrival>, stream: &mut Stream, kinds: u32) -> Vec<Arrival> {
+pub(crate) fn dealt(mut load: Vec<Arrival>, stream: &mut Stream, kinds: u32) -> Vec<Arrival> {
     load.iter_mut().for_each(|arrival| arrival.kind = stream.random_range(0..kinds));
     load
 }
 
 /// The stream of random numbers from which a story's load is drawn.
-pub fn load_stream(seed: u64) -> Stream {
+pub(crate) fn load_stream(seed: u64) -> Stream {
     rng::stream(seed, "load")
 }
 
 /// A value that the hosts of a test share with the test.
 #[cfg(test)]
 #[derive(Clone)]
-pub struct Notes<T>(std::sync::Arc<std::sync::Mutex<T>>);
+pub(crate) struct Notes<T>(std::sync::Arc<std::sync::Mutex<T>>);
 
 #[cfg(test)]
 impl<T: Default> Notes<T> {
-    pub fn new(notes: T) -> Notes<T> {
+    pub(crate) fn new(notes: T) -> Notes<T> {
         Notes(std::sync::Arc::new(notes.into()))
     }
 
-    pub fn with<R>(&self, f: impl FnOnce(&mut T) -> R) -> R {
+    pub(crate) fn with<R>(&self, f: impl FnOnce(&mut T) -> R) -> R {
         f(&mut schism::host::lock(&self.0))
     }
 
-    pub fn take(&self) -> T {
+    pub(crate) fn take(&self) -> T {
         self.with(std::mem::take)
     }
 }

@@ -12,7 +12,7 @@ use smoltcp::wire::{HardwareAddress, IpCidr, TcpSeqNumber};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-pub use smoltcp::socket::tcp::State;
+pub(crate) use smoltcp::socket::tcp::State;
 
 /// The largest IP packet (Ethernet's).
 const MTU: usize = 1500;
@@ -104,7 +104,7 @@ fn instant(now_ns: u64) -> Instant {
 
 impl Machine {
     /// An interface without a socket, which refuses what it receives.
-    pub fn without_socket(address: Ipv4Addr, seed: u64) -> Machine {
+    pub(crate) fn without_socket(address: Ipv4Addr, seed: u64) -> Machine {
         let mut wire = Wire::default();
         let mut config = Config::new(HardwareAddress::Ip);
         config.random_seed = seed;
@@ -126,14 +126,14 @@ impl Machine {
     }
 
     /// A connection that will be opened by the next packet that it receives.
-    pub fn listening(address: Ipv4Addr, port: u16, seed: u64, options: &Options) -> Machine {
+    pub(crate) fn listening(address: Ipv4Addr, port: u16, seed: u64, options: &Options) -> Machine {
         let mut machine = Machine::with_socket(address, seed, options);
         machine.socket().listen(port).expect("a new socket can listen at a port");
         machine
     }
 
     /// A connection that is being opened to a port elsewhere.
-    pub fn connecting(local: Endpoint, remote: Endpoint, seed: u64, options: &Options) -> Machine {
+    pub(crate) fn connecting(local: Endpoint, remote: Endpoint, seed: u64, options: &Options) -> Machine {
         let mut machine = Machine::with_socket(local.0, seed, options);
         let handle = machine.socket.expect("it has a socket");
         let socket = machine.sockets.get_mut::<tcp::Socket>(handle);
@@ -145,16 +145,16 @@ impl Machine {
     ///
     /// # Panics
     /// If it has none.
-    pub fn socket(&mut self) -> &mut tcp::Socket<'static> {
+    pub(crate) fn socket(&mut self) -> &mut tcp::Socket<'static> {
         self.sockets.get_mut(self.socket.expect("only the machine that refuses has no socket"))
     }
 
-    pub fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         self.socket.map_or(State::Closed, |handle| self.sockets.get::<tcp::Socket>(handle).state())
     }
 
     /// Takes a packet, and returns what it sends.
-    pub fn receive(&mut self, now_ns: u64, segment: &Segment, packet: &[u8]) -> Vec<Vec<u8>> {
+    pub(crate) fn receive(&mut self, now_ns: u64, segment: &Segment, packet: &[u8]) -> Vec<Vec<u8>> {
         self.probes = 0;
         if let Some((ack, known)) = segment.ack.zip(self.unacknowledged)
             && ack > known
@@ -172,7 +172,7 @@ impl Machine {
     }
 
     /// What it sends by itself, now.
-    pub fn poll(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
+    pub(crate) fn poll(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
         if self.state() != State::TimeWait {
             while self.interface.poll_egress(instant(now_ns), &mut self.wire, &mut self.sockets)
                 != smoltcp::iface::PollResult::None
@@ -182,13 +182,13 @@ impl Machine {
     }
 
     /// When it next has something to do by itself, later than now: it has just done what it could.
-    pub fn next_ns(&mut self, now_ns: u64) -> Option<u64> {
+    pub(crate) fn next_ns(&mut self, now_ns: u64) -> Option<u64> {
         let at = self.interface.poll_at(instant(now_ns), &self.sockets)?;
         Some((at.total_micros().max(0) as u64 * 1000).max(now_ns + 1))
     }
 
     /// Counts a segment that is about to be sent; whether it was sent too often without an answer.
-    pub fn is_sent_too_often(&mut self, segment: &Segment, limits: &Limits) -> bool {
+    pub(crate) fn is_sent_too_often(&mut self, segment: &Segment, limits: &Limits) -> bool {
         if !segment.must_be_acknowledged() {
             return false;
         }

@@ -13,14 +13,14 @@
 //! * [`Tcp`]: a host's stack as tasks use it.
 
 mod machine;
-pub mod record;
-pub mod segment;
-pub mod settings;
-pub mod stack;
+pub(crate) mod record;
+pub(crate) mod segment;
+pub(crate) mod settings;
+pub(crate) mod stack;
 
-pub use machine::State;
-pub use record::Failure;
-pub use settings::Settings;
+pub(crate) use machine::State;
+pub(crate) use record::Failure;
+pub(crate) use settings::Settings;
 
 use record::Id;
 use schism::host::address::{address, host_at};
@@ -39,17 +39,17 @@ const PROTOCOL: u16 = 6;
 
 /// The first retransmission time-out, and the smallest (RFC 6298, 2.1 and 2.4; smoltcp's `RTTE_INITIAL_RTO` and
 /// `RTTE_MIN_RTO`). It doubles with each try.
-pub const RTO: Duration = Duration::from_secs(1);
+pub(crate) const RTO: Duration = Duration::from_secs(1);
 
 /// How long an acknowledgement waits for something to be sent along with it (smoltcp's `ACK_DELAY_DEFAULT`).
-pub const ACK_DELAY: Duration = Duration::from_millis(10);
+pub(crate) const ACK_DELAY: Duration = Duration::from_millis(10);
 
 /// After how many acknowledgements of the same byte a segment is sent again without a time-out (RFC 5681, 3.2).
-pub const DUPLICATE_ACKS: u32 = 3;
+pub(crate) const DUPLICATE_ACKS: u32 = 3;
 
 /// The TCP of one process. Cheap to clone.
 #[derive(Clone)]
-pub struct Tcp {
+pub(crate) struct Tcp {
     shared: Rc<Shared>,
 }
 
@@ -70,7 +70,7 @@ impl Tcp {
     ///
     /// # Errors
     /// If the process has one already.
-    pub fn start(host: &Host, settings: Settings) -> io::Result<Tcp> {
+    pub(crate) fn start(host: &Host, settings: Settings) -> io::Result<Tcp> {
         let shared = Shared {
             host: host.clone(),
             wire: host.datagrams(Some(PROTOCOL))?,
@@ -105,7 +105,7 @@ impl Tcp {
     }
 
     /// Looks at or changes the stack, sends what it has to send, and wakes who waits for it.
-    pub fn with<T>(&self, change: impl FnOnce(&mut Stack, u64) -> T) -> T {
+    pub(crate) fn with<T>(&self, change: impl FnOnce(&mut Stack, u64) -> T) -> T {
         let Shared { host, wire, stack, earlier, incoming, held } = &*self.shared;
         let (result, outgoing, changed, is_earlier) = {
             let mut stack = stack.borrow_mut();
@@ -145,7 +145,7 @@ impl Tcp {
     ///
     /// # Errors
     /// If it is refused, the host does not answer, or no port is free.
-    pub async fn connect(&self, to: HostId, port: u16) -> Result<Stream, Failure> {
+    pub(crate) async fn connect(&self, to: HostId, port: u16) -> Result<Stream, Failure> {
         let stream = self.begin(to, port)?;
         stream.opened().await?;
         Ok(stream)
@@ -155,27 +155,27 @@ impl Tcp {
     ///
     /// # Errors
     /// If no port is free.
-    pub fn begin(&self, to: HostId, port: u16) -> Result<Stream, Failure> {
+    pub(crate) fn begin(&self, to: HostId, port: u16) -> Result<Stream, Failure> {
         let id = self.with(|stack, now_ns| stack.connect(now_ns, (address(to), port)))?;
         Ok(self.hold(id))
     }
 
     /// Listens at a port.
-    pub fn listen(&self, port: u16) -> Listener {
+    pub(crate) fn listen(&self, port: u16) -> Listener {
         self.with(|stack, _| stack.listen(port));
         Listener { tcp: self.clone(), port }
     }
 }
 
 /// A port at which connections are accepted.
-pub struct Listener {
+pub(crate) struct Listener {
     tcp: Tcp,
     port: u16,
 }
 
 impl Listener {
     /// The next connection.
-    pub async fn accept(&self) -> Stream {
+    pub(crate) async fn accept(&self) -> Stream {
         loop {
             let incoming = self.tcp.shared.incoming.notified();
             if let Some(id) = self.tcp.with(|stack, _| stack.accept(self.port)) {
@@ -187,7 +187,7 @@ impl Listener {
 }
 
 /// A program's end of a connection. Dropped, it is closed in order.
-pub struct Stream {
+pub(crate) struct Stream {
     tcp: Tcp,
     id: Id,
     changed: Rc<Notify>,
@@ -195,12 +195,12 @@ pub struct Stream {
 
 impl Stream {
     /// Names it in the stack's record.
-    pub fn id(&self) -> Id {
+    pub(crate) fn id(&self) -> Id {
         self.id
     }
 
     /// The port of the side that opened it: the same at both ends.
-    pub fn client_port(&self) -> u16 {
+    pub(crate) fn client_port(&self) -> u16 {
         self.tcp.shared.stack.borrow().client_port(self.id)
     }
 
@@ -218,7 +218,7 @@ impl Stream {
     ///
     /// # Errors
     /// If it is refused, or the host does not answer.
-    pub async fn opened(&self) -> Result<(), Failure> {
+    pub(crate) async fn opened(&self) -> Result<(), Failure> {
         self.until(|stack, _| stack.opened(self.id)).await
     }
 
@@ -226,7 +226,7 @@ impl Stream {
     ///
     /// # Errors
     /// If the connection was reset or timed out.
-    pub async fn read(&self) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn read(&self) -> Result<Vec<u8>, Failure> {
         self.until(|stack, now_ns| stack.read(now_ns, self.id)).await
     }
 
@@ -234,7 +234,7 @@ impl Stream {
     ///
     /// # Errors
     /// If the connection is over, or closed at this end.
-    pub async fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
+    pub(crate) async fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut rest = bytes;
         while !rest.is_empty() {
             let count = self.until(|stack, now_ns| stack.write(now_ns, self.id, rest)).await?;
@@ -244,7 +244,7 @@ impl Stream {
     }
 
     /// Throws the connection away: the other end is sent a reset.
-    pub fn abort(&self) {
+    pub(crate) fn abort(&self) {
         self.tcp.with(|stack, now_ns| stack.abort(now_ns, self.id));
     }
 }

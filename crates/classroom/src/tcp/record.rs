@@ -5,7 +5,7 @@ use super::segment::Segment;
 
 /// Why a connection could not be opened, or ended before its time: what a program is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum Failure {
+pub(crate) enum Failure {
     /// The other host answers, and nothing listens there.
     #[error("connection refused")]
     Refused,
@@ -24,11 +24,11 @@ pub enum Failure {
 }
 
 /// Names a connection of a stack.
-pub type Id = u64;
+pub(crate) type Id = u64;
 
 /// What can happen to a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Event {
+pub(crate) enum Event {
     /// It sent a segment.
     Sent(Segment),
     /// It received one.
@@ -41,7 +41,7 @@ pub enum Event {
 
 /// What happened to a connection, and when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// When, in simulated nanoseconds.
     pub at_ns: u64,
     /// The connection.
@@ -52,7 +52,7 @@ pub struct Entry {
 
 /// What a stack has counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// SYNs that found the queue of half-open connections full.
     pub syn_queue_full: u64,
     /// SYNs, and ACKs of a SYN ACK, that found the queue of open connections full.

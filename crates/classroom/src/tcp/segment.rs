@@ -5,11 +5,11 @@ use std::fmt;
 use std::net::Ipv4Addr;
 
 /// An address and a port.
-pub type Endpoint = (Ipv4Addr, u16);
+pub(crate) type Endpoint = (Ipv4Addr, u16);
 
 /// The header of a segment, and how many bytes follow it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Segment {
+pub(crate) struct Segment {
     /// Who sent it.
     pub from: Endpoint,
     /// Whom it is for.
@@ -30,7 +30,7 @@ pub struct Segment {
 
 impl Segment {
     /// Reads an IP packet; `None` if it carries no TCP segment.
-    pub fn read(packet: &[u8]) -> Option<Segment> {
+    pub(crate) fn read(packet: &[u8]) -> Option<Segment> {
         let ip = Ipv4Packet::new_checked(packet).ok()?;
         let tcp = TcpPacket::new_checked(ip.payload()).ok()?;
         Some(Segment {
@@ -46,12 +46,12 @@ impl Segment {
     }
 
     /// Whether it asks for a new connection.
-    pub fn opens(&self) -> bool {
+    pub(crate) fn opens(&self) -> bool {
         self.syn && self.ack.is_none()
     }
 
     /// Whether its sender waits for an acknowledgement of it, and sends it again without one.
-    pub fn must_be_acknowledged(&self) -> bool {
+    pub(crate) fn must_be_acknowledged(&self) -> bool {
         self.syn || self.fin || self.bytes > 0
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// A kernel's settings, with Linux's names and defaults.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// How often an unanswered SYN is sent again (`tcp_syn_retries`).
     pub syn_retries: u32,
     /// How often an unanswered SYN ACK is sent again (`tcp_synack_retries`).

@@ -31,7 +31,7 @@ struct Port {
 }
 
 /// The TCP of one host.
-pub struct Stack {
+pub(crate) struct Stack {
     address: Ipv4Addr,
     settings: Settings,
     seed: u64,
@@ -52,7 +52,7 @@ pub struct Stack {
 
 impl Stack {
     /// A stack without connections.
-    pub fn new(address: Ipv4Addr, settings: Settings, seed: u64) -> Stack {
+    pub(crate) fn new(address: Ipv4Addr, settings: Settings, seed: u64) -> Stack {
         Stack {
             address,
             seed,
@@ -73,32 +73,32 @@ impl Stack {
     }
 
     /// What it has counted.
-    pub fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self) -> Counts {
         self.counts
     }
 
     /// What happened to its connections, if its settings say that this is kept.
-    pub fn log(&self) -> &[Entry] {
+    pub(crate) fn log(&self) -> &[Entry] {
         &self.log
     }
 
     /// How many connections are in this state, as `netstat` counts them.
-    pub fn in_state(&self, state: State) -> usize {
+    pub(crate) fn in_state(&self, state: State) -> usize {
         self.pairs.values().filter(|id| self.connections[*id].state == state).count()
     }
 
     /// How many connections of a listening port are half open, and how many are open and wait to be accepted.
-    pub fn queues(&self, port: u16) -> (usize, usize) {
+    pub(crate) fn queues(&self, port: u16) -> (usize, usize) {
         self.listening.get(&port).map_or((0, 0), |port| (port.half_open, port.open.len()))
     }
 
     /// Connections to this port are accepted from now on.
-    pub fn listen(&mut self, port: u16) {
+    pub(crate) fn listen(&mut self, port: u16) {
         self.listening.entry(port).or_default();
     }
 
     /// The connection that has waited longest to be accepted.
-    pub fn accept(&mut self, port: u16) -> Option<Id> {
+    pub(crate) fn accept(&mut self, port: u16) -> Option<Id> {
         self.listening.get_mut(&port)?.open.pop_front()
     }
 
@@ -106,7 +106,7 @@ impl Stack {
     ///
     /// # Errors
     /// If no port is free.
-    pub fn connect(&mut self, now_ns: u64, remote: Endpoint) -> Result<Id, Failure> {
+    pub(crate) fn connect(&mut self, now_ns: u64, remote: Endpoint) -> Result<Id, Failure> {
         let Some(port) = self.free_port(remote) else {
             return Err(Failure::NoPort);
         };
@@ -161,7 +161,7 @@ impl Stack {
     }
 
     /// Takes a packet.
-    pub fn receive(&mut self, now_ns: u64, packet: &[u8]) {
+    pub(crate) fn receive(&mut self, now_ns: u64, packet: &[u8]) {
         let Some(segment) = Segment::read(packet) else { return };
         let pair = (segment.to.1, segment.from);
         if let Some(id) = self.pairs.get(&pair).copied() {
@@ -204,7 +204,7 @@ impl Stack {
     }
 
     /// Does what is due.
-    pub fn poll(&mut self, now_ns: u64) {
+    pub(crate) fn poll(&mut self, now_ns: u64) {
         while let Some((_, id)) = self.timers.first().filter(|(at_ns, _)| *at_ns <= now_ns).copied() {
             self.timers.pop_first();
             let Some(connection) = self.connections.get_mut(&id) else { continue };
@@ -225,17 +225,17 @@ impl Stack {
     }
 
     /// When [`Stack::poll`] next has something to do.
-    pub fn next_ns(&self) -> Option<u64> {
+    pub(crate) fn next_ns(&self) -> Option<u64> {
         self.timers.first().map(|(at_ns, _)| *at_ns)
     }
 
     /// What is to be carried to other hosts.
-    pub fn take_outgoing(&mut self) -> Vec<(Ipv4Addr, Vec<u8>)> {
+    pub(crate) fn take_outgoing(&mut self) -> Vec<(Ipv4Addr, Vec<u8>)> {
         std::mem::take(&mut self.outgoing)
     }
 
     /// The connections to which something happened.
-    pub fn take_changed(&mut self) -> BTreeSet<Id> {
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<Id> {
         std::mem::take(&mut self.changed)
     }
 
@@ -366,12 +366,12 @@ impl Stack {
 
     /// The state of a connection.
     #[cfg(test)]
-    pub fn state(&self, id: Id) -> State {
+    pub(crate) fn state(&self, id: Id) -> State {
         self.connections.get(&id).map_or(State::Closed, |connection| connection.state)
     }
 
     /// The port of the side that opened a connection; 0 once it is gone.
-    pub fn client_port(&self, id: Id) -> u16 {
+    pub(crate) fn client_port(&self, id: Id) -> u16 {
         let port = |connection: &Connection| match connection.is_incoming {
             true => connection.remote.1,
             false => connection.local_port,
@@ -380,7 +380,7 @@ impl Stack {
     }
 
     /// Whether a connection is open, or why it is not; `None` while it is being opened.
-    pub fn opened(&self, id: Id) -> Option<Result<(), Failure>> {
+    pub(crate) fn opened(&self, id: Id) -> Option<Result<(), Failure>> {
         let connection = self.connections.get(&id)?;
         match (connection.state, connection.failure) {
             (State::SynSent | State::SynReceived, _) => None,
@@ -390,7 +390,7 @@ impl Stack {
     }
 
     /// What has arrived: bytes, or no bytes at the end of what the other end sent. `None`: nothing yet.
-    pub fn read(&mut self, now_ns: u64, id: Id) -> Option<Result<Vec<u8>, Failure>> {
+    pub(crate) fn read(&mut self, now_ns: u64, id: Id) -> Option<Result<Vec<u8>, Failure>> {
         let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(Failure::Closed)) };
         let socket = connection.machine.socket();
         if socket.recv_queue() > 0 {
@@ -411,7 +411,7 @@ impl Stack {
     }
 
     /// Takes as many bytes as there is room for; `None` if there is none now.
-    pub fn write(&mut self, now_ns: u64, id: Id, bytes: &[u8]) -> Option<Result<usize, Failure>> {
+    pub(crate) fn write(&mut self, now_ns: u64, id: Id, bytes: &[u8]) -> Option<Result<usize, Failure>> {
         let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(Failure::Closed)) };
         if let Some(failure) = connection.failure {
             return Some(Err(failure));
@@ -427,7 +427,7 @@ impl Stack {
     }
 
     /// Sends nothing more on a connection.
-    pub fn close(&mut self, now_ns: u64, id: Id) {
+    pub(crate) fn close(&mut self, now_ns: u64, id: Id) {
         if let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.failure.is_none()) {
             connection.machine.socket().close();
             self.poll_one(now_ns, id);
@@ -435,7 +435,7 @@ impl Stack {
     }
 
     /// Throws a connection away: the other end is told by a reset, and nothing is remembered.
-    pub fn abort(&mut self, now_ns: u64, id: Id) {
+    pub(crate) fn abort(&mut self, now_ns: u64, id: Id) {
         if let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.failure.is_none()) {
             connection.machine.socket().abort();
             self.poll_one(now_ns, id);
@@ -443,7 +443,7 @@ impl Stack {
     }
 
     /// The program lets go of a connection: it is closed, and goes on without it.
-    pub fn release(&mut self, now_ns: u64, id: Id) {
+    pub(crate) fn release(&mut self, now_ns: u64, id: Id) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         connection.is_orphan = true;
         match connection.state {

@@ -15,11 +15,11 @@ use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
 /// The longest line in bytes. An outcome has a few thousand; a longer line is not from a log, and may have no end.
-pub const LONGEST_LINE: u64 = 16 << 20;
+pub(crate) const LONGEST_LINE: u64 = 16 << 20;
 
 /// What was swept.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Header {
+pub(crate) struct Header {
     /// The scenario's name.
     pub scenario: String,
     /// The scenario as it was named on the command line.
@@ -56,7 +56,7 @@ fn fast() -> Simulator {
 
 /// Which part of a sweep a log is, if several machines share it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Part {
+pub(crate) struct Part {
     /// Which of how many parts.
     pub shard: Shard,
     /// The first seed of the whole sweep.
@@ -75,7 +75,7 @@ impl Part {
 
 impl Header {
     /// Whether both are about the same runs, apart from the seeds and the place of the scenario's file.
-    pub fn is_same_sweep(&self, other: &Header) -> bool {
+    pub(crate) fn is_same_sweep(&self, other: &Header) -> bool {
         let runs = |header: &Header| Header {
             first_seed: 0,
             seeds: 0,
@@ -100,7 +100,7 @@ impl Header {
 
 /// A seed that has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NoOutcome {
+pub(crate) struct NoOutcome {
     /// The seed.
     pub seed: u64,
     /// The kind of reason.
@@ -112,7 +112,7 @@ pub struct NoOutcome {
 /// Why a seed has no outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum How {
+pub(crate) enum How {
     /// The harness panicked, or refused to run it.
     Refused,
     /// Its process died.
@@ -132,7 +132,7 @@ enum Line {
 
 /// What became of a seed.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Entry {
+pub(crate) enum Entry {
     /// It ran to its end.
     Outcome(Box<Outcome>),
     /// It did not.
@@ -141,7 +141,7 @@ pub enum Entry {
 
 /// A log as read: its seeds in order, whatever the order in which they were written.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Log {
+pub(crate) struct Log {
     /// What was swept, by the headers; more than one if several logs were read.
     pub headers: Vec<Header>,
     /// The seeds.
@@ -156,7 +156,7 @@ pub struct Log {
 
 /// Why a file cannot be read as a log.
 #[derive(Debug, thiserror::Error)]
-pub enum LogError {
+pub(crate) enum LogError {
     /// It cannot be read at all.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -190,7 +190,7 @@ impl Log {
     ///
     /// # Errors
     /// See [`LogError`].
-    pub fn read(&mut self, file: impl BufRead) -> Result<(), LogError> {
+    pub(crate) fn read(&mut self, file: impl BufRead) -> Result<(), LogError> {
         self.read_lines(file, |_, _, _| {})
     }
 
@@ -263,7 +263,7 @@ impl Log {
     }
 
     /// The seeds that the headers name and that are not there, as ranges in order.
-    pub fn gaps(&self) -> Vec<Range<u64>> {
+    pub(crate) fn gaps(&self) -> Vec<Range<u64>> {
         let named = self.headers.iter().map(|header| {
             let last = |first| self.entries.range(first..header.end()).next_back().map_or(first, |(seed, _)| seed + 1);
             let end = if header.is_open { last(header.first_seed) } else { header.end() };
@@ -292,7 +292,7 @@ impl Log {
     }
 
     /// How many of the seeds that the headers name are missing.
-    pub fn missing(&self) -> u64 {
+    pub(crate) fn missing(&self) -> u64 {
         self.gaps().into_iter().map(|gap| gap.end - gap.start).sum()
     }
 }

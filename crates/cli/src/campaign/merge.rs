@@ -11,7 +11,7 @@ use std::ops::Range;
 
 /// Logs that are being merged.
 #[derive(Default)]
-pub struct Merge {
+pub(crate) struct Merge {
     /// What they say together.
     pub log: Log,
     /// For each seed its lines as they were written, those of outcomes apart from the others.
@@ -20,7 +20,7 @@ pub struct Merge {
 
 /// A part of a sweep of which no log was given.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MissingShard {
+pub(crate) struct MissingShard {
     /// Which.
     pub shard: Shard,
     /// The first of its seeds.
@@ -34,7 +34,7 @@ impl Merge {
     ///
     /// # Errors
     /// See [`LogError`].
-    pub fn read(&mut self, file: impl BufRead) -> Result<(), LogError> {
+    pub(crate) fn read(&mut self, file: impl BufRead) -> Result<(), LogError> {
         let lines = &mut self.lines;
         self.log.read_lines(file, |seed, is_outcome, line| {
             lines.entry(seed).or_default()[usize::from(!is_outcome)].insert(line.into());
@@ -42,7 +42,7 @@ impl Merge {
     }
 
     /// The headers of the whole: one, if no shard is missing.
-    pub fn headers(&self) -> Vec<Header> {
+    pub(crate) fn headers(&self) -> Vec<Header> {
         let argument = self.log.headers.iter().map(|header| &header.argument).min();
         let mut headers = self.log.headers.clone();
         for header in &mut headers {
@@ -61,7 +61,7 @@ impl Merge {
     }
 
     /// The ranges of seeds that two parts have in common although neither holds the other.
-    pub fn overlaps(&self) -> Vec<Range<u64>> {
+    pub(crate) fn overlaps(&self) -> Vec<Range<u64>> {
         let headers = self.headers();
         let pairs =
             headers.iter().enumerate().flat_map(|(at, one)| headers[at + 1..].iter().map(move |two| (one, two)));
@@ -71,7 +71,7 @@ impl Merge {
     }
 
     /// The shards of which no log was given, though there are logs of others of the same sweep.
-    pub fn missing_shards(&self) -> Vec<MissingShard> {
+    pub(crate) fn missing_shards(&self) -> Vec<MissingShard> {
         let headers = self.headers();
         let given: BTreeSet<Part> = headers.iter().filter_map(|header| header.part).collect();
         let sweeps: BTreeSet<(u64, u64, u64)> =
@@ -90,7 +90,7 @@ impl Merge {
 
     /// The lines of all seeds, in order, without line breaks. An outcome replaces what says that there is none; two outcomes
     /// that differ both stay, because that is the finding.
-    pub fn lines(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn lines(&self) -> impl Iterator<Item = &str> {
         self.lines.values().flat_map(|[outcomes, none]| {
             // Of several reasons any will do, if it is always the same one.
             let reason = none.iter().take(usize::from(outcomes.is_empty()));

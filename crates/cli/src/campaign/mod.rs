@@ -1,7 +1,7 @@
 //! The results of a sweep, on one machine or on many: its [`log`], how logs [`merge`], and its [`Summary`].
 
-pub mod log;
-pub mod merge;
+pub(crate) mod log;
+pub(crate) mod merge;
 mod summary;
 
-pub use summary::Summary;
+pub(crate) use summary::Summary;

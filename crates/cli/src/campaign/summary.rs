@@ -13,7 +13,7 @@ const PROFILE: &str = env!("SCHISM_PROFILE");
 
 /// Totals over the seeds of a sweep. Field names are those of the JSON summary.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Summary {
+pub(crate) struct Summary {
     /// The scenario.
     pub scenario: String,
     /// The system.
@@ -111,7 +111,7 @@ pub struct Summary {
 
 /// How a count is distributed over the seeds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Spread {
+pub(crate) struct Spread {
     /// The smallest.
     pub min: u64,
     /// The median (the lower of the middle two).
@@ -133,23 +133,23 @@ impl Spread {
 
 impl Summary {
     /// An empty summary.
-    pub fn new(scenario: &str, system: &str, jobs: usize) -> Summary {
+    pub(crate) fn new(scenario: &str, system: &str, jobs: usize) -> Summary {
         Summary { scenario: scenario.into(), system: system.into(), jobs, profile: PROFILE, ..Summary::default() }
     }
 
     /// An empty summary of the sweep that `header` describes.
-    pub fn of_sweep(header: &Header, jobs: usize) -> Summary {
+    pub(crate) fn of_sweep(header: &Header, jobs: usize) -> Summary {
         let Header { scenario, system, sim, tolerate, .. } = header;
         Summary { sim: Some(*sim), tolerate: tolerate.clone(), ..Summary::new(scenario, system, jobs) }
     }
 
     /// How many seeds may be unavailable despite a connected majority.
-    pub fn max_unavailable(&self) -> u64 {
+    pub(crate) fn max_unavailable(&self) -> u64 {
         self.share(|tolerance| tolerance.unavailable_percent)
     }
 
     /// How many seeds may be inconclusive. Never all of them: such a sweep has tested nothing.
-    pub fn max_inconclusive(&self) -> u64 {
+    pub(crate) fn max_inconclusive(&self) -> u64 {
         self.share(|tolerance| tolerance.inconclusive_percent).min(self.seeds.saturating_sub(1))
     }
 
@@ -158,12 +158,12 @@ impl Summary {
     }
 
     /// Whether a check failed, other than as the scenario tolerates.
-    pub fn has_failures(&self) -> bool {
+    pub(crate) fn has_failures(&self) -> bool {
         self.safety_violations + self.liveness_failures > 0 || self.unavailable > self.max_unavailable()
     }
 
     /// The number of seeds of each kind that did not pass, with its label and the number that is tolerated.
-    pub fn verdicts(&self) -> [(&'static str, u64, u64); 4] {
+    pub(crate) fn verdicts(&self) -> [(&'static str, u64, u64); 4] {
         [
             ("safety violations", self.safety_violations, 0),
             ("liveness violations", self.liveness_failures, 0),
@@ -173,7 +173,7 @@ impl Summary {
     }
 
     /// Adds a run.
-    pub fn add(&mut self, outcome: &Outcome) {
+    pub(crate) fn add(&mut self, outcome: &Outcome) {
         self.seeds += 1;
         self.violations += u64::from(outcome.verdict == Verdict::Violation);
         self.inconclusive += u64::from(outcome.verdict == Verdict::Inconclusive);
@@ -217,7 +217,7 @@ impl Summary {
     }
 
     /// Adds a seed that has no outcome.
-    pub fn add_none(&mut self, how: How) {
+    pub(crate) fn add_none(&mut self, how: How) {
         self.seeds += 1;
         match how {
             How::Refused => self.panics += 1,
@@ -227,7 +227,7 @@ impl Summary {
     }
 
     /// Adds whether the same seed gave the same in another process.
-    pub fn add_compared(&mut self, seed: u64, is_same: bool) {
+    pub(crate) fn add_compared(&mut self, seed: u64, is_same: bool) {
         self.compared += 1;
         if !is_same {
             self.differing.push(seed);
@@ -235,22 +235,22 @@ impl Summary {
     }
 
     /// Says that what was added so far ran before the sweep was resumed: its time is not this sweep's.
-    pub fn resume(&mut self) {
+    pub(crate) fn resume(&mut self) {
         (self.resumed, self.resumed_ns) = (self.seeds, self.simulated_ns);
     }
 
     /// Simulated seconds since the sweep began or was resumed.
-    pub fn simulated_now_s(&self) -> f64 {
+    pub(crate) fn simulated_now_s(&self) -> f64 {
         (self.simulated_ns - self.resumed_ns) as f64 / 1e9
     }
 
     /// How many seeds failed because of the harness: with any of them, no other figure can be trusted.
-    pub fn faults_of_the_harness(&self) -> u64 {
+    pub(crate) fn faults_of_the_harness(&self) -> u64 {
         self.panics + self.hangs + self.deaths + self.differing.len() as u64
     }
 
     /// Fills in what is known only at the end: how long it took (zero: unknown), and how many seeds were asked for.
-    pub fn finish(&mut self, wall: Duration, asked: u64) {
+    pub(crate) fn finish(&mut self, wall: Duration, asked: u64) {
         self.not_run = asked.saturating_sub(self.seeds);
         self.differing.sort_unstable();
         self.simulated_s = self.simulated_ns as f64 / 1e9;

@@ -12,7 +12,7 @@ use std::time::Instant;
 const WIDEST: usize = 36;
 
 /// Checks `history` against `model`. If the model `is_guessed`, a violation that another object would explain is an error.
-pub fn check(
+pub(crate) fn check(
     model: &NamedModel,
     is_guessed: bool,
     history: &RawHistory,

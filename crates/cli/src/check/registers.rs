@@ -14,7 +14,7 @@ use std::time::Instant;
 const INITIAL_STEPS: u64 = 200_000;
 
 /// A checked history of registers.
-pub struct Registers {
+pub(crate) struct Registers {
     /// Includes the writes of the initial values.
     columns: Columns,
     checked: linearizability::Report,
@@ -26,7 +26,7 @@ pub struct Registers {
 
 impl Registers {
     /// Checks `columns`. The report has the verdict and the counts; the other methods add to it.
-    pub fn check(
+    pub(crate) fn check(
         mut columns: Columns,
         initial: &[Initial],
         options: Options,
@@ -83,7 +83,7 @@ impl Registers {
     }
 
     /// Adds a figure for each of the first violated keys.
-    pub fn show_violations(&mut self, unicode: bool) {
+    pub(crate) fn show_violations(&mut self, unicode: bool) {
         let (columns, extent) = (&self.columns, self.extent);
         self.report.figures.extend(self.checked.witnesses().take(max_keys(extent)).map(|witness| Figure {
             caption: format!("{}: {}", columns.key_text(witness.key.0), witness.sentence),
@@ -93,7 +93,7 @@ impl Registers {
     }
 
     /// Adds the order, if there is one.
-    pub fn show_order(&mut self, unicode: bool) {
+    pub(crate) fn show_order(&mut self, unicode: bool) {
         let Some(order) = &self.order else { return };
         let point = if unicode { '●' } else { 'o' };
         self.report.order = Some(order.iter().map(|placed| placed.id).collect());
@@ -107,7 +107,7 @@ impl Registers {
     }
 
     /// Checks the proof of each key's verdict, and adds the result.
-    pub fn verify(&mut self) {
+    pub(crate) fn verify(&mut self) {
         let (verified, verification, note) = match verify::confirms(&self.columns, &self.checked) {
             Ok(()) => (Some(true), "confirmed", "every verdict was confirmed by its proof".to_owned()),
             Err(Unconfirmed::Wrong(why)) => (Some(false), "wrong", format!("A PROOF DOES NOT HOLD: {why}")),
@@ -120,7 +120,7 @@ impl Registers {
     }
 
     /// The first violation as SVG, or else the order.
-    pub fn svg(&self) -> Option<String> {
+    pub(crate) fn svg(&self) -> Option<String> {
         match (&self.report.witness, &self.order) {
             (Some(witness), _) => Some(explain::svg(&self.columns, witness, self.extent)),
             (None, order) => Some(explain::order_svg(&self.columns, order.as_ref()?, self.extent)),

@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 
 /// The serialised fields are public API (docs/COMMANDS.md). The optional ones are null for objects other than registers.
 #[derive(Default, Serialize)]
-pub struct Report {
+pub(crate) struct Report {
     pub file: String,
     pub verdict: Verdict,
     pub operations: usize,
@@ -39,7 +39,7 @@ pub struct Report {
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// The history has this consistency, such as `linearizable`.
     Holds(&'static str),
     Violation,
@@ -59,7 +59,7 @@ impl Serialize for Verdict {
 
 /// The fields that registers do not have.
 #[derive(Serialize)]
-pub struct ObjectFields {
+pub(crate) struct ObjectFields {
     pub model: &'static str,
     pub violations: Vec<Violation>,
     /// Why the first undecided key is undecided.
@@ -67,14 +67,14 @@ pub struct ObjectFields {
 }
 
 #[derive(Serialize)]
-pub struct Violation {
+pub(crate) struct Violation {
     pub key: Option<String>,
     pub sentence: String,
     pub lines: Vec<usize>,
 }
 
 /// A sentence, and below it a diagram or table that is not wrapped.
-pub struct Figure {
+pub(crate) struct Figure {
     pub caption: String,
     pub body: String,
     /// Whether the body leaves out operations.
@@ -82,16 +82,16 @@ pub struct Figure {
 }
 
 /// How many violated keys get a figure; the others are only counted.
-pub fn max_keys(extent: Extent) -> usize {
+pub(crate) fn max_keys(extent: Extent) -> usize {
     if extent == Extent::All { usize::MAX } else { 3 }
 }
 
 impl Report {
-    pub fn json(&self) -> String {
+    pub(crate) fn json(&self) -> String {
         json::line("check", self)
     }
 
-    pub fn text(&self, extent: Extent) -> String {
+    pub(crate) fn text(&self, extent: Extent) -> String {
         let indented = |sentence: &str| hang("  ", sentence, 2);
         let mut lines = vec![hang("", &format!("{}: {}", self.file, self.headline), 2)];
         for figure in &self.figures {

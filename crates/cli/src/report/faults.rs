@@ -44,10 +44,10 @@ fn table() -> String {
 /// A document lacks the markers of the table.
 #[derive(Debug, PartialEq, thiserror::Error)]
 #[error("there is no place for the table: write the lines\n{BEGIN}{END}where it belongs")]
-pub struct MissingMarkers;
+pub(crate) struct MissingMarkers;
 
 /// A document with its table of faults generated again.
-pub fn written(document: &str) -> Result<String, MissingMarkers> {
+pub(crate) fn written(document: &str) -> Result<String, MissingMarkers> {
     let (before, rest) = document.split_once(BEGIN).ok_or(MissingMarkers)?;
     let (_, after) = rest.split_once(END).ok_or(MissingMarkers)?;
     Ok(format!("{before}{BEGIN}{}{END}{after}", table()))

@@ -21,7 +21,7 @@ const CLIENTS: u32 = 10;
 const SHOWN_US: f64 = 200.0;
 
 /// The trace and the history of a run.
-pub fn perfetto(run: &Run) -> String {
+pub(crate) fn perfetto(run: &Run) -> String {
     let trace = &run.trace;
     let mut slices = Vec::new();
     for (pid, name) in trace.names.iter().enumerate() {

@@ -12,7 +12,7 @@ use serde::Serialize;
 /// How a replay differs from its recording.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ReplayResult {
+pub(crate) enum ReplayResult {
     /// Every event, verdict and counter is the same.
     Identical,
     /// The verdict is the same, the events are not.
@@ -44,19 +44,19 @@ impl ReplayResult {
     }
 
     /// Whether the run still ends as recorded.
-    pub fn is_as_recorded(self) -> bool {
+    pub(crate) fn is_as_recorded(self) -> bool {
         matches!(self, ReplayResult::Identical | ReplayResult::Diverged)
     }
 }
 
 /// The failed checks of a recording, or else its verdict.
-pub fn headline(recorded: &Recorded) -> String {
+pub(crate) fn headline(recorded: &Recorded) -> String {
     if recorded.checks.is_empty() { recorded.verdict.clone() } else { recorded.checks.join(", ") }
 }
 
 /// The replay of one file, as an entry in a list.
 #[derive(Default, Serialize)]
-pub struct ReplayEntry {
+pub(crate) struct ReplayEntry {
     pub file: String,
     pub result: ReplayResult,
     pub why: Option<String>,
@@ -67,7 +67,7 @@ pub struct ReplayEntry {
 
 impl ReplayEntry {
     /// Compares a run with its recording; `trace` is the one beside the file.
-    pub fn new(file: &str, recorded: &Recorded, now: &Run, trace: Option<RecordedTrace>) -> ReplayEntry {
+    pub(crate) fn new(file: &str, recorded: &Recorded, now: &Run, trace: Option<RecordedTrace>) -> ReplayEntry {
         let result = ReplayResult::new(recorded, &now.outcome);
         let same_build = trace.as_ref().map(|recorded| recorded.build == build());
         let differs = |recorded: RecordedTrace| event::what_differs(&recorded.trace, &now.trace);
@@ -96,7 +96,7 @@ impl Report for ReplayEntry {
 
 /// The replay of one file, below the outcome of its run.
 #[derive(Serialize)]
-pub struct ReplayVerdict {
+pub(crate) struct ReplayVerdict {
     #[serde(flatten)]
     pub entry: ReplayEntry,
     /// What was recorded, in a few words.
@@ -138,7 +138,7 @@ impl Report for ReplayVerdict {
 
 /// The number of files with each result.
 #[derive(Default, Serialize)]
-pub struct ReplayTotals {
+pub(crate) struct ReplayTotals {
     files: u64,
     identical: u64,
     diverged: u64,
@@ -149,7 +149,7 @@ pub struct ReplayTotals {
 
 impl ReplayTotals {
     /// Counts one file.
-    pub fn add(&mut self, entry: &ReplayEntry) {
+    pub(crate) fn add(&mut self, entry: &ReplayEntry) {
         self.files += 1;
         self.refreshed += u64::from(entry.refreshed);
         match entry.result {

@@ -18,7 +18,7 @@ const EXPRESSIONS: &str = "(?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})\n\n";
 type Clock = Vec<u64>;
 
 /// All events of a sorted trace, each with its vector clock.
-pub fn shiviz(trace: &Trace) -> String {
+pub(crate) fn shiviz(trace: &Trace) -> String {
     let mut clocks: Vec<Clock> = vec![vec![0; trace.names.len()]; trace.names.len()];
     let mut sent: BTreeMap<MessageId, Clock> = BTreeMap::new();
     let mut text = EXPRESSIONS.to_owned();

@@ -15,7 +15,7 @@ use std::path::Path;
 const SHOWN: usize = 20;
 
 /// A shrunk run and its file.
-pub struct ShrinkReport<'a> {
+pub(crate) struct ShrinkReport<'a> {
     /// The check that still fails.
     pub check: &'a str,
     pub shrunk: &'a Shrunk,
@@ -27,7 +27,7 @@ pub struct ShrinkReport<'a> {
 }
 
 /// The explicit form, which every shrunk scenario has.
-pub fn form(scenario: &Scenario) -> &Explicit {
+pub(crate) fn form(scenario: &Scenario) -> &Explicit {
     scenario.explicit.as_ref().expect("shrinking yields explicit forms")
 }
 

@@ -7,7 +7,7 @@ use schism::history::visible::visible;
 use schism_viewer::style::{Tone, count};
 
 /// A line for each kind of result: safety, liveness and availability are separate properties.
-pub fn verdicts(summary: &Summary) -> Vec<(String, Tone)> {
+pub(crate) fn verdicts(summary: &Summary) -> Vec<(String, Tone)> {
     let mut lines = Vec::new();
     let mut is_limitation_seen = false;
     for (label, seeds, tolerated) in summary.verdicts() {

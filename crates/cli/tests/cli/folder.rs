@@ -8,19 +8,19 @@ use std::process::{Command, Output};
 use tempfile::TempDir;
 
 /// Two data centres cut for three seconds: the smallest run in which dual-primary forks and Raft refuses.
-pub const BRIEF: &str = include_str!("../scenarios/brief.toml");
+pub(crate) const BRIEF: &str = include_str!("../scenarios/brief.toml");
 
 /// Three nodes, cut apart for two seconds and stepped coarsely: cheap enough to be run a hundred times.
-pub const SMALL: &str = include_str!("../scenarios/small.toml");
+pub(crate) const SMALL: &str = include_str!("../scenarios/small.toml");
 
 /// A folder with the scenarios above in `brief.toml` and `small.toml`; commands run in it.
-pub struct Folder {
+pub(crate) struct Folder {
     directory: TempDir,
     program: PathBuf,
 }
 
 impl Folder {
-    pub fn new() -> Folder {
+    pub(crate) fn new() -> Folder {
         let folder = Folder { directory: tempfile::tempdir().unwrap(), program: super::PROGRAM.into() };
         folder.write("brief.toml", BRIEF);
         folder.write("small.toml", SMALL);
@@ -28,7 +28,7 @@ impl Folder {
     }
 
     /// A folder that holds nothing but a copy of the program, as if it had been installed there.
-    pub fn installed() -> Folder {
+    pub(crate) fn installed() -> Folder {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join(Path::new(super::PROGRAM).file_name().unwrap());
         std::fs::copy(super::PROGRAM, &program).unwrap();
@@ -39,27 +39,27 @@ impl Folder {
     }
 
     /// A folder with the cargo aliases of the repository, so that hints are those of a checkout.
-    pub fn checkout() -> Folder {
+    pub(crate) fn checkout() -> Folder {
         let folder = Folder::new();
         std::fs::create_dir(folder.path(".cargo")).unwrap();
         folder.write(".cargo/config.toml", include_str!("../../../../.cargo/config.toml"));
         folder
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    pub fn write(&self, name: &str, text: &str) {
+    pub(crate) fn write(&self, name: &str, text: &str) {
         std::fs::write(self.path(name), text).unwrap();
     }
 
-    pub fn read(&self, name: impl AsRef<Path>) -> String {
+    pub(crate) fn read(&self, name: impl AsRef<Path>) -> String {
         std::fs::read_to_string(self.directory.path().join(name)).unwrap()
     }
 
     /// The recorded run whose file has this name, and the digest that follows it.
-    pub fn recorded(&self, stem: &str) -> String {
+    pub(crate) fn recorded(&self, stem: &str) -> String {
         let (folder, name) = stem.rsplit_once('/').unwrap();
         let files = std::fs::read_dir(self.path(folder)).unwrap().map(|file| file.unwrap().file_name());
         let files: Vec<String> = files.map(|file| file.into_string().unwrap()).collect();
@@ -69,7 +69,7 @@ impl Folder {
         format!("{folder}/{}", found[0])
     }
 
-    pub fn command(&self, arguments: &str) -> Command {
+    pub(crate) fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(&self.program);
         command.current_dir(self.directory.path()).args(arguments.split_whitespace());
         // The developer's own environment must not affect the tests.
@@ -79,13 +79,13 @@ impl Folder {
         command
     }
 
-    pub fn run(&self, arguments: &str) -> Ran {
+    pub(crate) fn run(&self, arguments: &str) -> Ran {
         Ran::from(self.command(arguments).output().unwrap())
     }
 }
 
 /// What a command did.
-pub struct Ran {
+pub(crate) struct Ran {
     pub code: i32,
     pub out: String,
     pub err: String,
@@ -100,13 +100,13 @@ impl From<Output> for Ran {
 
 impl Ran {
     /// The objects on stdout; every line must be one.
-    pub fn lines(&self) -> Vec<Value> {
+    pub(crate) fn lines(&self) -> Vec<Value> {
         let line =
             |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in `{line}`; {}", self.err));
         self.out.lines().map(line).collect()
     }
 
-    pub fn last(&self) -> Value {
+    pub(crate) fn last(&self) -> Value {
         self.lines().pop().unwrap_or_else(|| panic!("no output; {}", self.err))
     }
 }
@@ -127,7 +127,7 @@ fn promised() -> BTreeMap<String, Vec<String>> {
     fields
 }
 
-pub fn missing(line: &Value) -> Vec<String> {
+pub(crate) fn missing(line: &Value) -> Vec<String> {
     let promised = promised();
     let kind = line["kind"].as_str().unwrap();
     let fields = promised.get(kind).unwrap_or_else(|| panic!("{kind} is not documented"));

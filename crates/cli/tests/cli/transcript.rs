@@ -8,7 +8,7 @@ use std::path::Path;
 
 /// Runs the commands of a transcript in order, and compares the result with the file.
 #[track_caller]
-pub fn assert_transcript(folder: &Folder, name: &str) {
+pub(crate) fn assert_transcript(folder: &Folder, name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/transcripts/{name}.txt"));
     let mut actual = Vec::new();
     for line in std::fs::read_to_string(&path).unwrap().lines().filter(|line| line.starts_with("$ schism")) {

@@ -17,7 +17,7 @@ const APART: u64 = 1_000_000;
 
 /// The terms of a hunt.
 #[derive(Debug, Clone, Copy)]
-pub struct Terms {
+pub(crate) struct Terms {
     /// From how many starting seeds the bug is hunted, one after the other.
     pub starts: u64,
     /// The most seeds, over all starts.
@@ -28,7 +28,7 @@ pub struct Terms {
 
 /// How a hunt went.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Hunted {
+pub(crate) struct Hunted {
     /// Seeds to detection, for each start that led to one.
     pub seeds_to_detection: Vec<u64>,
     /// Seeds of a last start that were spent in vain.
@@ -49,22 +49,22 @@ pub struct Hunted {
 
 impl Hunted {
     /// Whether it was found at all.
-    pub fn is_found(&self) -> bool {
+    pub(crate) fn is_found(&self) -> bool {
         !self.seeds_to_detection.is_empty()
     }
 
     /// Detections.
-    pub fn detections(&self) -> u64 {
+    pub(crate) fn detections(&self) -> u64 {
         self.seeds_to_detection.len() as u64
     }
 
     /// All seeds that were run.
-    pub fn seeds(&self) -> u64 {
+    pub(crate) fn seeds(&self) -> u64 {
         self.seeds_to_detection.iter().sum::<u64>() + self.in_vain
     }
 
     /// The median of the seeds to detection over the starts (the lower of the middle two).
-    pub fn median(&self) -> Option<u64> {
+    pub(crate) fn median(&self) -> Option<u64> {
         let mut seeds = self.seeds_to_detection.clone();
         seeds.sort_unstable();
         seeds.get(seeds.len().checked_sub(1)? / 2).copied()
@@ -107,7 +107,7 @@ fn look(scenario: &Scenario, bug: Bug, seed: u64, options: &Options) -> Sighting
 }
 
 /// Hunts a bug; calls `each` for every seed that was run.
-pub fn hunt(scenario: &Scenario, bug: Bug, terms: &Terms, options: &Options, mut each: impl FnMut()) -> Hunted {
+pub(crate) fn hunt(scenario: &Scenario, bug: Bug, terms: &Terms, options: &Options, mut each: impl FnMut()) -> Hunted {
     let mut hunted = Hunted::default();
     let chunk = terms.pool.jobs.max(1) as u64 * 2;
     for start in (0..terms.starts).map(|start| start * APART) {

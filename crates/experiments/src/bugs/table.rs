@@ -14,13 +14,13 @@ const TUNED: &str =
 const COLUMNS: (usize, usize, usize) = (28, 16, 22);
 
 /// The table's head.
-pub fn head() -> String {
+pub(crate) fn head() -> String {
     let (bug, seeds, check) = COLUMNS;
     format!("{:bug$}{:seeds$}{:check$}{}", "bug", "seeds (median)", "found by", "faults needed")
 }
 
 /// A bug's line.
-pub fn line(entry: &Entry) -> String {
+pub(crate) fn line(entry: &Entry) -> String {
     let (bug, seeds, check) = COLUMNS;
     let hunted = &entry.hunted;
     let found_by = hunted.strongest.map_or("", |check| check.name());
@@ -48,7 +48,7 @@ fn faults(entry: &Entry) -> String {
 }
 
 /// The summary of a census, below its table.
-pub fn summary(census: &Census) -> String {
+pub(crate) fn summary(census: &Census) -> String {
     let Census { entries, clean, budget } = census;
     let mut text = format!(
         "{} of {} found within {budget} seeds, {} within 50 (median over the starts that found it)",
@@ -91,7 +91,7 @@ fn why_not(entry: &Entry) -> Option<String> {
 }
 
 /// The page `docs/BUGS.md`.
-pub fn markdown(census: &Census, command: &str) -> String {
+pub(crate) fn markdown(census: &Census, command: &str) -> String {
     let mut page = format!(
         "# Planted bugs: what the testbed finds\n\n\
          Bugs of the kinds that engineers ship, each in a system of its own (`cargo experiments run SCENARIO\n\

@@ -17,7 +17,7 @@ use schism::trace::{Event, MessageKind, Role, What};
 use std::collections::BTreeSet;
 
 /// The features of a run, each once, ascending.
-pub fn features(run: &Run) -> Vec<u64> {
+pub(crate) fn features(run: &Run) -> Vec<u64> {
     let nodes = vec![Node::default(); run.trace.nodes + 1];
     let mut scene = ScenarioArgs { run, nodes, active: Vec::new(), features: BTreeSet::new() };
     run.trace.events.iter().for_each(|event| scene.see(event));
@@ -27,7 +27,7 @@ pub fn features(run: &Run) -> Vec<u64> {
 }
 
 /// The pairs of situations that occurred in a run, each with how often (once, twice, more), as numbers.
-pub fn situation_pairs(run: &Run) -> Vec<u64> {
+pub(crate) fn situation_pairs(run: &Run) -> Vec<u64> {
     let occurred = run.outcome.situations.iter().filter(|(_, count)| **count > 0);
     let occurred: Vec<(u64, u64)> = occurred.map(|(situation, count)| (*situation as u64, (*count).min(3))).collect();
     let pairs = occurred

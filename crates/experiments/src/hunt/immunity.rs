@@ -29,7 +29,7 @@ impl From<Capabilities> for Immunity {
 
 impl Immunity {
     /// What one run showed.
-    pub fn shown(reasons: &[Reason], trace: &Trace) -> Immunity {
+    pub(crate) fn shown(reasons: &[Reason], trace: &Trace) -> Immunity {
         let cannot = |family| {
             let kinds = reasons
                 .iter()
@@ -48,7 +48,7 @@ impl Immunity {
     }
 
     /// What the system has, as far as is known.
-    pub fn found(self) -> Capabilities {
+    pub(crate) fn found(self) -> Capabilities {
         Capabilities {
             disks: !self.is_diskless,
             members: !self.has_fixed_members,
@@ -57,7 +57,7 @@ impl Immunity {
     }
 
     /// Adds what another run showed. Returns whether other kinds are left out now.
-    pub fn learn(&mut self, shown: Immunity) -> bool {
+    pub(crate) fn learn(&mut self, shown: Immunity) -> bool {
         let known = *self;
         self.is_diskless |= shown.is_diskless;
         self.has_fixed_members |= shown.has_fixed_members;
@@ -68,7 +68,7 @@ impl Immunity {
 
     /// Takes the kinds that cannot act from those that a nemesis chooses from, unless no kind would be left. If all can act, the nemesis
     /// stays as it is: what it may choose depends on the cluster, which a swarm draws.
-    pub fn restrict(self, nemesis: &mut Nemesis, topology: &Topology) {
+    pub(crate) fn restrict(self, nemesis: &mut Nemesis, topology: &Topology) {
         let wanted = nemesis.wanted(topology);
         let left = FaultKind::DESCRIPTIONS
             .iter()
@@ -80,7 +80,7 @@ impl Immunity {
     }
 
     /// Takes faults that cannot act from a schedule. Where no node leads, those on a role are on a node instead.
-    pub fn spare(self, scenario: &mut Scenario) {
+    pub(crate) fn spare(self, scenario: &mut Scenario) {
         let topology = scenario.topology();
         if let Some(explicit) = &mut scenario.explicit {
             explicit.schedule.retain(|fault| ineffective::allows(self.found(), fault.kind.description().family));

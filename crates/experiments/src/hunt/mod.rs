@@ -10,13 +10,13 @@
 //! * [`coverage`]: what counts as reached. `starts`: scenarios that take turns.
 //! * [`mutate`]: how schedules are changed. `sequences`: faults that lead somewhere. `immunity`: those that cannot act.
 
-pub mod coverage;
+pub(crate) mod coverage;
 mod immunity;
-pub mod mutate;
+pub(crate) mod mutate;
 mod sequences;
 mod starts;
 
-pub use starts::scenarios_for;
+pub(crate) use starts::scenarios_for;
 
 use immunity::Immunity;
 use schism::check::CheckName;
@@ -48,7 +48,7 @@ const SECOND_TRY: u32 = 4;
 
 /// What a search hunts in.
 #[derive(Debug, Clone)]
-pub struct Terms {
+pub(crate) struct Terms {
     /// The scenarios that it starts from. They take turns, and those whose runs show more that is new have more of them.
     pub scenarios: Vec<Scenario>,
     /// The system.
@@ -79,7 +79,7 @@ struct Candidate {
 
 /// How far a search has come.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Progress {
+pub(crate) struct Progress {
     /// Runs.
     pub runs: u64,
     /// Simulated seconds.
@@ -104,7 +104,7 @@ pub struct Progress {
 
 /// A run in which a check failed.
 #[derive(Debug, Clone)]
-pub struct Find {
+pub(crate) struct Find {
     /// Its number in the search, from 0.
     pub run: u64,
     /// What failed, the strongest first, each once.
@@ -117,7 +117,7 @@ pub struct Find {
 
 /// A run of which nothing is known, because the harness failed.
 #[derive(Debug, Clone)]
-pub struct Mishap {
+pub(crate) struct Mishap {
     /// Its number in the search, from 0.
     pub run: u64,
     /// What happened, in a few words.
@@ -128,7 +128,7 @@ pub struct Mishap {
 
 /// What a search tells of while it goes on.
 #[derive(Debug, Clone)]
-pub enum News {
+pub(crate) enum News {
     /// A check failed.
     Find(Find),
     /// The harness did.
@@ -147,7 +147,7 @@ struct Shown {
 }
 
 /// A search.
-pub struct Search {
+pub(crate) struct Search {
     system: System,
     seed: u64,
     options: Options,
@@ -163,7 +163,7 @@ pub struct Search {
 /// A recorded run was given, and a search makes schedules of its own.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0} is a recorded run, and a search makes schedules of its own; give the scenario that it came from")]
-pub struct IsRecorded(pub String);
+pub(crate) struct IsRecorded(pub String);
 
 impl Search {
     /// A search that has not run anything.
@@ -173,7 +173,7 @@ impl Search {
     ///
     /// # Panics
     /// If there is no scenario.
-    pub fn new(terms: Terms) -> Result<Search, IsRecorded> {
+    pub(crate) fn new(terms: Terms) -> Result<Search, IsRecorded> {
         let Terms { scenarios, system, seed, options, random } = terms;
         assert!(!scenarios.is_empty(), "a search starts from something");
         if let Some(recorded) = scenarios.iter().find(|scenario| scenario.explicit.is_some()) {
@@ -188,13 +188,13 @@ impl Search {
     }
 
     /// How far it has come.
-    pub fn progress(&self) -> &Progress {
+    pub(crate) fn progress(&self) -> &Progress {
         &self.progress
     }
 
     /// Runs batch after batch, and hands each run in which a check or the harness failed to `each`, in order; until `goes_on`,
     /// which is asked before each batch, says no, or `each` does.
-    pub fn run(&mut self, pool: &Pool, mut goes_on: impl FnMut(&Progress) -> bool, mut each: impl FnMut(News) -> bool) {
+    pub(crate) fn run(&mut self, pool: &Pool, mut goes_on: impl FnMut(&Progress) -> bool, mut each: impl FnMut(News) -> bool) {
         let mut wanted = true;
         while wanted && goes_on(&self.progress) {
             let candidates: Vec<Candidate> =

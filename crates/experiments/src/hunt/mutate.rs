@@ -40,7 +40,7 @@ const EXCHANGES: [MessageKind; 6] = [
 ];
 
 /// Changes schedules.
-pub struct Mutator {
+pub(crate) struct Mutator {
     /// From which kinds it chooses, and in which window.
     pub nemesis: Nemesis,
     /// How strong a fault may be.
@@ -49,7 +49,7 @@ pub struct Mutator {
 
 impl Mutator {
     /// A changed schedule, or `None` if no change made one that makes sense.
-    pub fn child(&self, parent: &Scenario, other: &Scenario, number: u64, draw: &mut Draw) -> Option<Scenario> {
+    pub(crate) fn child(&self, parent: &Scenario, other: &Scenario, number: u64, draw: &mut Draw) -> Option<Scenario> {
         for _ in 0..TRIES {
             let mut child = parent.clone();
             for _ in 0..draw.between(1, CHANGES) {
@@ -65,7 +65,7 @@ impl Mutator {
     }
 
     /// The schedule with some more faults, each of which waits for a moment of its own; `None` if that made no sense.
-    pub fn ambushed(&self, parent: &Scenario, draw: &mut Draw) -> Option<Scenario> {
+    pub(crate) fn ambushed(&self, parent: &Scenario, draw: &mut Draw) -> Option<Scenario> {
         for _ in 0..TRIES {
             let mut child = parent.clone();
             let more: Vec<Fault> = (0..draw.between(1, AMBUSHES)).map(|_| self.ambush(parent, draw)).collect();

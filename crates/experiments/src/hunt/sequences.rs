@@ -57,7 +57,7 @@ pub(super) fn telling(scenario: &Scenario, draw: &mut Draw) -> Scenario {
 
 impl Mutator {
     /// The scenario with sequences of faults in place of its schedule, one after the other; `None` if none fits in.
-    pub fn sequenced(&self, parent: &Scenario, draw: &mut Draw) -> Option<Scenario> {
+    pub(crate) fn sequenced(&self, parent: &Scenario, draw: &mut Draw) -> Option<Scenario> {
         let (topology, ranges) = (parent.topology(), Ranges::default());
         // The nodes of this schedule: a swarm draws others for each.
         let mut draw = Draw::named("sequences", &topology, &ranges, draw.between(0, u64::MAX - 1));

@@ -36,7 +36,7 @@ pub(super) struct Start {
 impl Start {
     /// A scenario that had no turn yet. One without a nemesis may go wrong in the ways in which its own faults do, and in those
     /// that every system can take.
-    pub fn new(scenario: Scenario) -> Start {
+    pub(crate) fn new(scenario: Scenario) -> Start {
         let nemesis = scenario.nemesis.clone().unwrap_or_else(|| around(&scenario));
         // The closing failover is a fault like any other here, so the window includes it.
         let nemesis = Nemesis { until_ms: nemesis.until_ms + nemesis.failover_ms, failover_ms: 0, ..nemesis };
@@ -47,21 +47,21 @@ impl Start {
     }
 
     /// Draws no more faults that cannot act.
-    pub fn restrict(&mut self, immunity: Immunity) {
+    pub(crate) fn restrict(&mut self, immunity: Immunity) {
         let topology = self.scenario.topology();
         let nemeses = self.scenario.nemesis.iter_mut().chain([&mut self.mutator.nemesis]);
         nemeses.for_each(|nemesis| immunity.restrict(nemesis, &topology));
     }
 
     /// How long it must wait for its next turn, compared with others.
-    pub fn wait(&self) -> u128 {
+    pub(crate) fn wait(&self) -> u128 {
         let spent_ms = u128::from(self.runs * self.scenario.timing.duration_ms);
         spent_ms * spent_ms / u128::from(1 + self.news)
     }
 
     /// Where the schedule to change next is in the corpus: of some, the one that reached most of what few runs did, and that
     /// was not changed often.
-    pub fn pick(&self, reached: &BTreeMap<u64, u64>, draw: &mut Draw) -> usize {
+    pub(crate) fn pick(&self, reached: &BTreeMap<u64, u64>, draw: &mut Draw) -> usize {
         let tried = (0..TOURNAMENT).map(|_| draw.between(0, self.corpus.len() as u64 - 1) as usize);
         let worth = |at: &usize| {
             let kept = &self.corpus[*at];
@@ -96,7 +96,7 @@ fn around(scenario: &Scenario) -> Nemesis {
 }
 
 /// The scenarios that expect a system to hold: what a search starts from if none is named. Those with a nemesis come first.
-pub fn scenarios_for(system: System) -> Vec<Scenario> {
+pub(crate) fn scenarios_for(system: System) -> Vec<Scenario> {
     let promised = system.promises_as();
     let holds = |scenario: &Scenario| scenario.expect.get(promised).is_some_and(|found| found.safety == Safety::Holds);
     let mut scenarios: Vec<Scenario> = catalogue().into_iter().filter(holds).map(Scenario::prefer_fast).collect();

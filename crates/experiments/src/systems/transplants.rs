@@ -28,7 +28,7 @@ const ENGINES: &[(&str, Constructor)] = &[
 ];
 
 /// Each bug on each engine, such as `raft-rs-amnesia`, ordered by name.
-pub static SYSTEMS: LazyLock<Vec<System>> = LazyLock::new(|| {
+pub(crate) static SYSTEMS: LazyLock<Vec<System>> = LazyLock::new(|| {
     let on_engine = |&(engine, make): &(&str, Constructor)| {
         BUGS.map(|bug| super::bugged(name(engine, bug).leak(), "raft", move |_, deployment| make(deployment, bug)))
     };
@@ -43,6 +43,6 @@ fn name(engine: &str, bug: Bug) -> String {
 
 /// The system with `bug` on `engine`.
 #[cfg(test)]
-pub fn system(engine: &str, bug: Bug) -> System {
+pub(crate) fn system(engine: &str, bug: Bug) -> System {
     *SYSTEMS.iter().find(|system| system.name() == name(engine, bug)).expect("the bug is planted in this engine")
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What a table may show of its runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Figure {
+pub(crate) enum Figure {
     /// What the checks found, and in how many seeds.
     Found,
     /// The share of operations served in time.
@@ -32,7 +32,7 @@ pub enum Figure {
 
 impl Figure {
     /// Its name, and what it means.
-    pub fn meaning(self) -> (&'static str, &'static str) {
+    pub(crate) fn meaning(self) -> (&'static str, &'static str) {
         match self {
             Figure::Found => (
                 "found",
@@ -127,7 +127,7 @@ fn is_applied_by_majority(trace: &Trace, wanted: Tag) -> bool {
 
 /// The figures of a run.
 #[derive(Debug, Clone, Copy)]
-pub struct Figures {
+pub(crate) struct Figures {
     finding: Option<Finding>,
     is_inconclusive: bool,
     served_in_time: u64,
@@ -142,7 +142,7 @@ pub struct Figures {
 
 impl Figures {
     /// Those of `run`.
-    pub fn of(run: &Run) -> Figures {
+    pub(crate) fn of(run: &Run) -> Figures {
         let outcome = &run.outcome;
         let has_faults = outcome.availability.iter().any(|figure| figure.during == "faults");
         let served = outcome.served(if has_faults { "faults" } else { "run" });
@@ -176,7 +176,7 @@ fn silence_ms(trace: &Trace) -> u64 {
 
 /// What the runs of a system under a scenario show.
 #[derive(Debug, Clone, Serialize)]
-pub struct Cell {
+pub(crate) struct Cell {
     /// The system.
     pub system: &'static str,
     /// The scenario.
@@ -211,7 +211,7 @@ pub struct Cell {
 
 impl Cell {
     /// One without runs.
-    pub fn new(system: System, scenario: &Scenario, title: &str) -> Cell {
+    pub(crate) fn new(system: System, scenario: &Scenario, title: &str) -> Cell {
         let expected = scenario.expect.get(system.name()).or(scenario.expect.get(system.promises_as()));
         Cell {
             system: system.name(),
@@ -233,7 +233,7 @@ impl Cell {
     }
 
     /// Adds a run.
-    pub fn add(&mut self, figures: Figures) {
+    pub(crate) fn add(&mut self, figures: Figures) {
         self.runs.push(figures);
         self.seeds += 1;
         self.inconclusive += u64::from(figures.is_inconclusive);
@@ -252,12 +252,12 @@ impl Cell {
     }
 
     /// Whether it is as safe as the scenario expects.
-    pub fn is_as_expected(&self) -> bool {
+    pub(crate) fn is_as_expected(&self) -> bool {
         !self.must_hold || self.found.keys().all(|finding| *finding == Finding::Stuck)
     }
 
     /// A figure as text.
-    pub fn shows(&self, figure: Figure) -> String {
+    pub(crate) fn shows(&self, figure: Figure) -> String {
         let pair = |(median, longest): (u64, u64)| format!("{median} / {longest}");
         match figure {
             Figure::Found => match self.found.iter().next() {

@@ -3,7 +3,7 @@
 //! * [`figures`]: what is read off a run, and a cell of many.
 //! * `text`: the table for a terminal, and as a page of Markdown.
 
-pub mod figures;
+pub(crate) mod figures;
 mod text;
 
 use figures::{Cell, Figure, Figures};
@@ -15,7 +15,7 @@ use std::path::Path;
 /// A table as its file has it (`sims/tables/`).
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The heading.
     pub title: String,
     /// What a reader should know.
@@ -33,7 +33,7 @@ pub struct Plan {
 /// A system of a table.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Row {
+pub(crate) struct Row {
     /// The system.
     pub name: System,
     /// What to know about it.
@@ -43,7 +43,7 @@ pub struct Row {
 /// A scenario of a table.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Column {
+pub(crate) struct Column {
     /// The name of a scenario, or the path of a file, from the table's folder.
     pub name: String,
     /// What to know about it.
@@ -58,7 +58,7 @@ pub struct Column {
 
 /// Why a table's file cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum PlanError {
+pub(crate) enum PlanError {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]
@@ -104,7 +104,7 @@ impl Plan {
     ///
     /// # Errors
     /// If the file does not describe a table, or names what does not exist.
-    pub fn read(file: &Path) -> Result<(Plan, Vec<Scenario>), PlanError> {
+    pub(crate) fn read(file: &Path) -> Result<(Plan, Vec<Scenario>), PlanError> {
         let plan: Plan = toml::from_str(&std::fs::read_to_string(file)?)?;
         if plan.systems.is_empty() || plan.scenarios.is_empty() || plan.figures.is_empty() {
             return Err(PlanError::Empty);
@@ -116,7 +116,7 @@ impl Plan {
 }
 
 /// A table that is being filled.
-pub struct Table {
+pub(crate) struct Table {
     plan: Plan,
     seeds: u64,
     /// By system, then by scenario.
@@ -125,7 +125,7 @@ pub struct Table {
 
 impl Table {
     /// An empty table, each cell with so many seeds.
-    pub fn new(plan: Plan, scenarios: &[Scenario], seeds: u64) -> Table {
+    pub(crate) fn new(plan: Plan, scenarios: &[Scenario], seeds: u64) -> Table {
         let cell = |system: System, scenario: &Scenario, column: &Column| Cell::new(system, scenario, column.title());
         let row = |row: &Row| {
             let columns = scenarios.iter().zip(&plan.scenarios);
@@ -136,17 +136,17 @@ impl Table {
     }
 
     /// Adds a run of the system and the scenario with these numbers.
-    pub fn add(&mut self, system: usize, scenario: usize, figures: Figures) {
+    pub(crate) fn add(&mut self, system: usize, scenario: usize, figures: Figures) {
         self.cells[system * self.plan.scenarios.len() + scenario].add(figures);
     }
 
     /// All cells, by system, then by scenario.
-    pub fn cells(&self) -> &[Cell] {
+    pub(crate) fn cells(&self) -> &[Cell] {
         &self.cells
     }
 
     /// Whether every system is as safe as its scenario expects.
-    pub fn is_as_expected(&self) -> bool {
+    pub(crate) fn is_as_expected(&self) -> bool {
         self.cells.iter().all(Cell::is_as_expected)
     }
 }

@@ -32,7 +32,7 @@ impl Table {
     }
 
     /// For a terminal.
-    pub fn text(&self, style: Style) -> String {
+    pub(crate) fn text(&self, style: Style) -> String {
         let grid = self.grid();
         let width = (WIDTH - LABEL) / grid.across.len().max(1);
         let names: Vec<Vec<String>> = grid.across.iter().map(|name| broken_name(name, width - 1)).collect();
@@ -62,7 +62,7 @@ impl Table {
     }
 
     /// As a page; `command` makes it again.
-    pub fn markdown(&self, command: &str) -> String {
+    pub(crate) fn markdown(&self, command: &str) -> String {
         let (plan, grid) = (&self.plan, self.grid());
         let mut page = format!(
             "# {}\n\n{}\n\nMade with {} a cell by\n\n    {command}\n",

@@ -18,13 +18,13 @@ struct Syncing {
     then: Then,
 }
 
-pub fn now_ns() -> u64 {
+pub(crate) fn now_ns() -> u64 {
     let now = clock_gettime(ClockId::Realtime);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
 /// Starts the threads that answer until the disk is unmounted.
-pub fn serve(shared: &Arc<Shared>, device: File) -> Vec<JoinHandle<()>> {
+pub(crate) fn serve(shared: &Arc<Shared>, device: File) -> Vec<JoinHandle<()>> {
     let (device, (later, syncs)) = (Arc::new(device), channel());
     let (one, other) = ((shared.clone(), device.clone()), shared.clone());
     vec![spawn(move || answer(&one.0, &one.1, &later)), spawn(move || finish(&other, &device, &syncs))]

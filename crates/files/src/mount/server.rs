@@ -8,7 +8,7 @@ use schism_disk::content::PAGE;
 use std::collections::BTreeMap;
 
 /// The most bytes of one write.
-pub const MOST_BYTES: u32 = 1 << 20;
+pub(crate) const MOST_BYTES: u32 = 1 << 20;
 /// Reads at once, writes of more than a page, lookups at once, `max_pages`.
 const WANTED: u32 = 1 | 1 << 5 | 1 << 18 | 1 << 22;
 /// Pages stay in the kernel's cache after a file is closed, and nothing is asked then.
@@ -16,7 +16,7 @@ const OPEN: u32 = 1 << 1 | 1 << 5;
 
 /// What becomes of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Then {
+pub(crate) enum Then {
     /// It is answered.
     Answer,
     /// It wants no answer.
@@ -27,7 +27,7 @@ pub enum Then {
 
 /// What the kernel has opened.
 #[derive(Default)]
-pub struct Server {
+pub(crate) struct Server {
     /// Folders that are being listed, with what was in them.
     lists: BTreeMap<u64, Vec<(Name, Id, u32)>>,
     opened: u64,
@@ -38,7 +38,7 @@ impl Server {
     ///
     /// # Errors
     /// Those of the system call.
-    pub fn serve(&mut self, files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<Then, Errno> {
+    pub(crate) fn serve(&mut self, files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<Then, Errno> {
         let id = request.id;
         match request.operation {
             Operation::Init => init(request, answer),

@@ -29,7 +29,7 @@ const PAUSE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000 };
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Mounts a disk, and starts the thread that answers until it is unmounted.
-pub fn serve(shared: &Arc<Shared>, folder: &Path, user: u32) -> io::Result<JoinHandle<()>> {
+pub(crate) fn serve(shared: &Arc<Shared>, folder: &Path, user: u32) -> io::Result<JoinHandle<()>> {
     let (shared, folder, (said, ready)) = (shared.clone(), folder.to_owned(), channel());
     let serving = move || {
         let device = match have_own_files().and_then(|()| mounted(&folder)) {
@@ -175,7 +175,7 @@ fn name_of(thread: u32) -> Option<String> {
 }
 
 /// Whether all other threads of this process sleep, and have slept while this looked. `even_disks`: those that serve disks, too.
-pub fn all_sleep(even_disks: bool) -> bool {
+pub(crate) fn all_sleep(even_disks: bool) -> bool {
     let own = gettid().as_raw_nonzero().to_string();
     let look = || -> Option<Vec<String>> {
         let mut slept = Vec::new();

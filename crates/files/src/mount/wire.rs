@@ -10,7 +10,7 @@ use schism_disk::content::PAGE;
 /// Bytes before the body of a request.
 const HEAD: usize = 40;
 /// Bytes before what is written, in the body of a write.
-pub const WRITE_HEAD: u32 = 40;
+pub(crate) const WRITE_HEAD: u32 = 40;
 /// Bytes before the body of an answer.
 const ANSWER_HEAD: usize = 16;
 /// How long the kernel may believe an answer, in seconds. All changes go through it, so: for ever.
@@ -20,7 +20,7 @@ macro_rules! operations {
     ($($name:ident = $code:literal),* $(,)?) => {
         /// What the kernel asks for.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Operation { $($name),*, Unknown }
+        pub(crate) enum Operation { $($name),*, Unknown }
 
         impl From<u32> for Operation {
             fn from(code: u32) -> Operation {
@@ -39,7 +39,7 @@ operations! {
 
 impl Operation {
     /// Whether it may change anything.
-    pub fn changes(self) -> bool {
+    pub(crate) fn changes(self) -> bool {
         use Operation::{BatchForget, Forget, GetAttr, LSeek, Lookup, Open, OpenDir, Read, ReadDir, ReadLink};
         use Operation::{ReleaseDir, StatFs};
         !matches!(
@@ -61,7 +61,7 @@ impl Operation {
 }
 
 /// A request, read from its start.
-pub struct Request<'a> {
+pub(crate) struct Request<'a> {
     /// What is asked for.
     pub operation: Operation,
     /// The request's number.
@@ -82,7 +82,7 @@ impl<'a> Request<'a> {
     ///
     /// # Panics
     /// As all of these, if the bytes are no whole request.
-    pub fn new(bytes: &'a [u8]) -> Request<'a> {
+    pub(crate) fn new(bytes: &'a [u8]) -> Request<'a> {
         let (head, rest) = bytes.split_at(HEAD);
         let unknown = Operation::Unknown;
         let mut head = Request { operation: unknown, unique: 0, id: 0, user: 0, group: 0, thread: 0, rest: &head[4..] };
@@ -98,17 +98,17 @@ impl<'a> Request<'a> {
     }
 
     /// The next number of 32 bits.
-    pub fn u32(&mut self) -> u32 {
+    pub(crate) fn u32(&mut self) -> u32 {
         u32::from_ne_bytes(self.take())
     }
 
     /// The next number of 64 bits.
-    pub fn u64(&mut self) -> u64 {
+    pub(crate) fn u64(&mut self) -> u64 {
         u64::from_ne_bytes(self.take())
     }
 
     /// The next name, which ends with a zero.
-    pub fn name(&mut self) -> &'a [u8] {
+    pub(crate) fn name(&mut self) -> &'a [u8] {
         let end = self.rest.iter().position(|byte| *byte == 0).expect("the kernel ends names");
         let name = &self.rest[..end];
         self.rest = &self.rest[end + 1..];
@@ -116,28 +116,28 @@ impl<'a> Request<'a> {
     }
 
     /// Whether the kernel writes what a program has written into memory that it shares with a file.
-    pub fn is_write_back(&self) -> bool {
+    pub(crate) fn is_write_back(&self) -> bool {
         self.operation == Operation::Write && self.rest[20] & 1 != 0
     }
 
     /// All that is left.
-    pub fn rest(&self) -> &'a [u8] {
+    pub(crate) fn rest(&self) -> &'a [u8] {
         self.rest
     }
 }
 
 /// An answer, written from its start.
-pub struct Answer(pub Vec<u8>);
+pub(crate) struct Answer(pub Vec<u8>);
 
 impl Answer {
     /// An answer without a body yet.
-    pub fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         self.0.clear();
         self.0.resize(ANSWER_HEAD, 0);
     }
 
     /// The whole answer to the request with this number. `error`: what `errno` is to be, or 0; then there is no body.
-    pub fn end(&mut self, unique: u64, error: i32) -> &[u8] {
+    pub(crate) fn end(&mut self, unique: u64, error: i32) -> &[u8] {
         if error != 0 {
             self.0.truncate(ANSWER_HEAD);
         }
@@ -149,23 +149,23 @@ impl Answer {
     }
 
     /// Numbers of 64 bits.
-    pub fn u64s(&mut self, numbers: &[u64]) {
+    pub(crate) fn u64s(&mut self, numbers: &[u64]) {
         numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
     }
 
     /// Numbers of 32 bits.
-    pub fn u32s(&mut self, numbers: &[u32]) {
+    pub(crate) fn u32s(&mut self, numbers: &[u32]) {
         numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
     }
 
     /// What `stat` says, and how long it holds.
-    pub fn stat(&mut self, stat: &Stat) {
+    pub(crate) fn stat(&mut self, stat: &Stat) {
         self.u64s(&[VALID_S, 0]);
         self.attributes(stat);
     }
 
     /// What a name stands for, and how long that holds. `None`: nothing.
-    pub fn entry(&mut self, stat: Option<&Stat>) {
+    pub(crate) fn entry(&mut self, stat: Option<&Stat>) {
         self.u64s(&[stat.map_or(0, |stat| stat.id), 0, VALID_S, VALID_S, 0]);
         match stat {
             Some(stat) => self.attributes(stat),
@@ -184,7 +184,7 @@ impl Answer {
     }
 
     /// A name in a folder, if it still fits into `most` bytes. `next`: where the following one is.
-    pub fn name(&mut self, id: Id, next: u64, mode: u32, name: &[u8], most: usize) -> bool {
+    pub(crate) fn name(&mut self, id: Id, next: u64, mode: u32, name: &[u8], most: usize) -> bool {
         let length = (24 + name.len()).next_multiple_of(8);
         if self.0.len() + length > ANSWER_HEAD + most {
             return false;

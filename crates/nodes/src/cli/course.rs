@@ -26,7 +26,7 @@ const FILE: &str = "course.toml";
 
 /// Arguments of `course`.
 #[derive(Args)]
-pub struct CourseArgs {
+pub(crate) struct CourseArgs {
     #[command(subcommand)]
     task: Task,
 }
@@ -82,7 +82,7 @@ struct Grade {
 
 impl CourseArgs {
     /// Shows or grades.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         match &self.task {
             Task::List(list) => list.run(terminal),
             Task::Grade(grade) => grade.run(terminal),

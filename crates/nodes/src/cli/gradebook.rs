@@ -21,7 +21,7 @@ use std::path::PathBuf;
 
 /// The forms that were asked for.
 #[derive(Args)]
-pub struct Outputs {
+pub(crate) struct Outputs {
     /// Print comma-separated values, a line for each part of a trial.
     #[arg(long)]
     csv: bool,
@@ -35,7 +35,7 @@ pub struct Outputs {
 
 /// A part of a trial, graded.
 #[derive(Debug, Clone, Serialize)]
-pub struct Row {
+pub(crate) struct Row {
     student: String,
     step: String,
     trial: String,
@@ -88,7 +88,7 @@ struct Summary {
 
 impl Row {
     /// Fills in what the runs of a program showed: the points are for all seeds or for none.
-    pub fn graded(self, Tried { run, failed }: Tried, trial: &Trial, system: System, hint: Option<&str>) -> Row {
+    pub(crate) fn graded(self, Tried { run, failed }: Tried, trial: &Trial, system: System, hint: Option<&str>) -> Row {
         let Some(Failed { seed, reason, sentence }) = failed else {
             let (state, points) = if run as u64 == self.seeds { ("passed", self.of) } else { ("not_run", 0) };
             return Row { state, points, run, why: None, ..self };
@@ -107,7 +107,7 @@ impl Row {
     }
 
     /// A row without points, for a program that could not be tried.
-    pub fn without(step: &Step, trial: &Trial, part: Part, state: &'static str, why: &str, hand_in: &HandIn) -> Row {
+    pub(crate) fn without(step: &Step, trial: &Trial, part: Part, state: &'static str, why: &str, hand_in: &HandIn) -> Row {
         let seeds = match part {
             Part::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
             Part::HeldOut => trial.held_out,
@@ -200,7 +200,7 @@ impl Row {
 }
 
 /// What holds for all rows.
-pub struct Setting {
+pub(crate) struct Setting {
     /// Whether more is said of held-out seeds than what failed.
     pub reveals: bool,
     /// Whether they are run.
@@ -212,7 +212,7 @@ pub struct Setting {
 }
 
 /// All rows, by student. Each is written as soon as it is entered: whatever happens next, it is there.
-pub struct Book<'a> {
+pub(crate) struct Book<'a> {
     outputs: &'a Outputs,
     setting: Setting,
     terminal: &'a mut Terminal,
@@ -224,7 +224,7 @@ pub struct Book<'a> {
 
 impl<'a> Book<'a> {
     /// An empty one, for these steps.
-    pub fn new(
+    pub(crate) fn new(
         outputs: &'a Outputs,
         setting: Setting,
         ready: &[Ready],
@@ -240,17 +240,17 @@ impl<'a> Book<'a> {
     }
 
     /// A bar for what is being done.
-    pub fn progress(&self, length: u64, what: &str) -> ProgressBar {
+    pub(crate) fn progress(&self, length: u64, what: &str) -> ProgressBar {
         self.terminal.progress(length, what)
     }
 
     /// Turns to a student.
-    pub fn begin(&mut self, student: &str) {
+    pub(crate) fn begin(&mut self, student: &str) {
         self.students.push((student.to_owned(), Vec::new()));
     }
 
     /// Enters and writes a row of the student.
-    pub fn enter(&mut self, mut row: Row) -> Result<(), Failure> {
+    pub(crate) fn enter(&mut self, mut row: Row) -> Result<(), Failure> {
         row.sandboxed = self.setting.is_sandboxed;
         // What the command names is found from the student's folder.
         row.again = row.again.take().map(|again| format!("{}/{again}", self.setting.course.display()));
@@ -284,7 +284,7 @@ impl<'a> Book<'a> {
     }
 
     /// The student has all rows.
-    pub fn end(&mut self) -> Result<(), Failure> {
+    pub(crate) fn end(&mut self) -> Result<(), Failure> {
         let (student, rows) = self.students.last().expect("a student comes before the end");
         let total = Total::of(student, rows);
         if self.terminal.json && !self.outputs.csv {
@@ -303,7 +303,7 @@ impl<'a> Book<'a> {
     }
 
     /// All students have theirs: 0 if every program has all points, else 1.
-    pub fn close(self) -> Result<Exit, Failure> {
+    pub(crate) fn close(self) -> Result<Exit, Failure> {
         let Setting { has_held_out, is_sandboxed, .. } = self.setting;
         let has_all = |rows: &[Row]| rows.iter().all(|row| row.points == row.of);
         let complete = self.students.iter().filter(|(_, rows)| has_all(rows)).count();
@@ -327,7 +327,7 @@ impl<'a> Book<'a> {
 
 impl Outputs {
     /// Whether they can hold the results of so many students.
-    pub fn fit(&self, students: usize) -> Result<(), Failure> {
+    pub(crate) fn fit(&self, students: usize) -> Result<(), Failure> {
         if self.gradescope.is_some() && students != 1 {
             return Err(Failure::Usage(format!("--gradescope is for one program, and {students} were handed in")));
         }

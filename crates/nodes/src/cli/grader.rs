@@ -25,10 +25,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// The hidden command that is a grader.
-pub const GRADER: &str = "course-grader";
+pub(crate) const GRADER: &str = "course-grader";
 /// The hidden command with which the process of a node begins in a sandbox.
 #[cfg(target_os = "linux")]
-pub const CELL: &str = "course-cell";
+pub(crate) const CELL: &str = "course-cell";
 /// The most memory that a grader may map for each run that it holds at once, in MiB.
 #[cfg(target_os = "linux")]
 const MEMORY_MB: u64 = 4096;
@@ -41,7 +41,7 @@ const VARIABLES: [&str; 8] =
 
 /// The first thing that a grader is told.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Place {
+pub(crate) struct Place {
     /// The folder that was handed in; none only to try whether there can be a sandbox.
     pub hand_in: Option<PathBuf>,
     /// What programs must not see.
@@ -69,21 +69,21 @@ type Ready = Result<(), String>;
 type Progress = Option<Result<Tried, String>>;
 
 /// A grader, seen from outside. It ends when this is dropped, with all that it has started.
-pub struct Grader {
+pub(crate) struct Grader {
     worker: Worker,
     /// The wall-clock time that one run may take.
     limit: Duration,
 }
 
 /// A grader that gives no answer any more: the name of the state, and why.
-pub type Lost = (&'static str, String);
+pub(crate) type Lost = (&'static str, String);
 
 impl Grader {
     /// Starts one.
     ///
     /// # Errors
     /// Why there can be none here.
-    pub fn start(place: &Place, limit: Duration) -> Result<Grader, Lost> {
+    pub(crate) fn start(place: &Place, limit: Duration) -> Result<Grader, Lost> {
         let command = command(place.is_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
         let worker = Worker::spawn(command, |line| warn(line.trim_end()));
         let mut grader = Grader { worker: worker.map_err(|error| ("grader_ended", error.to_string()))?, limit };
@@ -93,13 +93,13 @@ impl Grader {
     }
 
     /// Whether a program starts; if not, why.
-    pub fn starts(&mut self, system: System) -> Result<Ready, Lost> {
+    pub(crate) fn starts(&mut self, system: System) -> Result<Ready, Lost> {
         self.worker.send(&Order::Start { system: system.name().to_owned() });
         self.receive()
     }
 
     /// Runs a program with these seeds, up to the first that fails; `each` is called after each.
-    pub fn try_seeds(
+    pub(crate) fn try_seeds(
         &mut self,
         system: System,
         scenario: &Scenario,
@@ -133,7 +133,7 @@ impl Grader {
 }
 
 /// Whether programs can be run in a sandbox here; if not, why.
-pub fn has_sandbox() -> Result<(), String> {
+pub(crate) fn has_sandbox() -> Result<(), String> {
     let worker = Worker::spawn(command(true).map_err(|error| error.to_string())?, |_| ());
     let mut worker = worker.map_err(|error| format!("it needs `setpriv` (of util-linux), and {error}"))?;
     worker.send(&Place { is_sandbox: true, jobs: 1, ..Place::default() });
@@ -173,7 +173,7 @@ fn command(is_sandbox: bool) -> io::Result<Command> {
 }
 
 /// Is a grader, until its input ends.
-pub fn serve() -> Result<Exit, Failure> {
+pub(crate) fn serve() -> Result<Exit, Failure> {
     let place: Place = worker::read_setup().map_err(Failure::input)?;
     let entered: Ready = enter(&place).map_err(|error| error.to_string());
     worker::reply(&entered)?;

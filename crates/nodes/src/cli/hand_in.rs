@@ -8,14 +8,14 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// The file in a folder that says how a node is started.
-pub const FILE: &str = "nodes.toml";
+pub(crate) const FILE: &str = "nodes.toml";
 /// The longest such file, in bytes.
 const LONGEST: u64 = 64 << 10;
 
 /// The command lines of a folder.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Commands {
+pub(crate) struct Commands {
     /// For every step that has none of its own.
     node: Option<String>,
     /// By step.
@@ -25,13 +25,13 @@ pub struct Commands {
 
 impl Commands {
     /// The command line of a step's nodes.
-    pub fn of(&self, step: &str) -> Option<&str> {
+    pub(crate) fn of(&self, step: &str) -> Option<&str> {
         self.steps.get(step).or(self.node.as_ref()).map(String::as_str)
     }
 }
 
 /// A student's folder.
-pub struct HandIn {
+pub(crate) struct HandIn {
     /// The folder's name.
     pub student: String,
     /// The folder, from the root.
@@ -44,7 +44,7 @@ pub struct HandIn {
 ///
 /// # Errors
 /// When the folder cannot be read.
-pub fn hand_ins(folder: &Path) -> Result<Vec<HandIn>, Failure> {
+pub(crate) fn hand_ins(folder: &Path) -> Result<Vec<HandIn>, Failure> {
     let refused = |error| Failure::input(format!("{}: {error}", folder.display()));
     let root = std::path::absolute(folder).and_then(|path| path.canonicalize()).map_err(refused)?;
     let mut inside = Vec::new();

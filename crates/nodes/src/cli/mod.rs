@@ -2,7 +2,7 @@
 
 mod course;
 mod gradebook;
-pub mod grader;
+pub(crate) mod grader;
 mod hand_in;
 mod salt;
 
@@ -11,7 +11,7 @@ use schism_cli::{Exit, Failure, More, Terminal};
 
 /// The commands of this crate.
 #[derive(Subcommand)]
-pub enum Commands {
+pub(crate) enum Commands {
     /// Show a course in which such programs are built step by step, and grade what was handed in.
     Course(course::CourseArgs),
     /// Grade one student's program; started by `course grade` itself.

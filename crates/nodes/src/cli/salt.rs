@@ -15,7 +15,7 @@ const LONGEST: usize = 1024;
 /// Everybody of the same user can read in `/proc` with what variables a process has begun, and what its standard input is. So a
 /// process that got the salt in one of these ways begins anew, without the variable, and with a pipe that it empties. A
 /// descriptor that the file's name stands for is closed.
-pub fn salt(file: Option<&Path>) -> Result<Option<String>, Failure> {
+pub(crate) fn salt(file: Option<&Path>) -> Result<Option<String>, Failure> {
     let salt = read(file)?;
     #[cfg(target_os = "linux")]
     file.into_iter().for_each(crate::sandbox::descriptors::close_named);

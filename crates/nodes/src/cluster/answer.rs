@@ -8,14 +8,14 @@ const LONGEST_MS: f64 = 3e9;
 
 /// A node's answer: what it does, in order.
 #[derive(Debug, Default)]
-pub struct Answer {
+pub(crate) struct Answer {
     /// What it does.
     pub actions: Vec<Action>,
 }
 
 /// One thing that a node does.
 #[derive(Debug)]
-pub enum Action {
+pub(crate) enum Action {
     /// Sends a message.
     Send(Message),
     /// Sets the timer of this name, or stops it.
@@ -47,7 +47,7 @@ pub enum Action {
 
 /// A message as a node writes it.
 #[derive(Debug)]
-pub struct Message {
+pub(crate) struct Message {
     /// In whose name it is sent; `None`: in the node's own.
     pub from: Option<String>,
     /// To whom: the name of a node, a client or a service.
@@ -60,7 +60,7 @@ pub struct Message {
 
 /// A message under way, or arrived.
 #[derive(Debug)]
-pub struct Envelope {
+pub(crate) struct Envelope {
     /// Its sender, as nodes know it.
     pub src: String,
     /// Its receiver.
@@ -73,7 +73,7 @@ pub struct Envelope {
 
 /// What every body says about itself (Maelstrom's `doc/protocol.md`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-pub struct Head {
+pub(crate) struct Head {
     /// What kind of message it is.
     #[serde(rename = "type")]
     pub kind: String,
@@ -108,7 +108,7 @@ struct Line {
 ///
 /// # Errors
 /// Why the line is not one, to be read after "a line that".
-pub fn add(answer: &mut Answer, text: &str) -> Result<bool, String> {
+pub(crate) fn add(answer: &mut Answer, text: &str) -> Result<bool, String> {
     if text == r#"{"done":true}"# {
         return Ok(true);
     }

@@ -17,9 +17,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The longest line that a node may write, in bytes.
-pub const LINE_BYTES: usize = 4 << 20;
+pub(crate) const LINE_BYTES: usize = 4 << 20;
 /// The most lines with which a node may answer one event.
-pub const LINES: usize = 10_000;
+pub(crate) const LINES: usize = 10_000;
 /// The most bytes with which a node may answer one event.
 const ANSWER_BYTES: usize = 64 << 20;
 /// How often the watch looks at the time.
@@ -39,14 +39,14 @@ const PATIENCE_S: u64 = 60;
 ///
 /// # Errors
 /// When the environment variable is no such number.
-pub fn patience() -> Result<Duration, String> {
+pub(crate) fn patience() -> Result<Duration, String> {
     let Some(text) = std::env::var_os(PATIENCE) else { return Ok(Duration::from_secs(PATIENCE_S)) };
     let seconds = text.to_str().and_then(|text| text.parse().ok()).filter(|seconds| (1..=86_400).contains(seconds));
     seconds.map(Duration::from_secs).ok_or_else(|| format!("{PATIENCE}: give seconds, 1 to 86400"))
 }
 
 /// A running process. It is killed when this is dropped.
-pub struct Child {
+pub(crate) struct Child {
     watched: Arc<Watched>,
     stdin: Pipe<ChildStdin>,
     stdout: BufReader<Pipe<ChildStdout>>,
@@ -72,7 +72,7 @@ impl Child {
     ///
     /// # Errors
     /// When there is no such program, or it cannot be started.
-    pub fn start(words: &[String], node: &str) -> Result<Child, Broken> {
+    pub(crate) fn start(words: &[String], node: &str) -> Result<Child, Broken> {
         let patience = patience().map_err(Broken)?;
         let (group, (stdin, stdout, stderr)) = ProcessGroup::start(words, node)?;
         let watched = Arc::new(Watched {
@@ -93,7 +93,7 @@ impl Child {
     ///
     /// # Errors
     /// When it crashed, or answers what is no answer; or when it gave none in time.
-    pub fn ask(&mut self, event: &str) -> Result<Answer, Wrong> {
+    pub(crate) fn ask(&mut self, event: &str) -> Result<Answer, Wrong> {
         self.events += 1;
         let due = self.begun.elapsed() + self.patience;
         self.watched.due_ms.store(due.as_millis() as u64, Ordering::SeqCst);
@@ -194,7 +194,7 @@ fn watch(watched: &Watched, begun: Instant) {
 ///
 /// # Errors
 /// When there is no such program, or it ends; with its last words.
-pub fn starts(words: &[String], event: &str) -> Result<(), Broken> {
+pub(crate) fn starts(words: &[String], event: &str) -> Result<(), Broken> {
     let wait = FIRST.min(patience().map_err(Broken)?);
     let (mut group, (mut stdin, mut stdout, stderr)) = ProcessGroup::start(words, "n1")?;
     let stderr = StandardError::of(stderr);
@@ -215,7 +215,7 @@ pub fn starts(words: &[String], event: &str) -> Result<(), Broken> {
 }
 
 /// The beginning of a line, for a message.
-pub fn short(line: &str) -> String {
+pub(crate) fn short(line: &str) -> String {
     const MOST: usize = 160;
     let line = line.trim();
     match line.char_indices().nth(MOST) {

@@ -23,7 +23,7 @@ const DEFINITE: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 const AGAIN: [u64; 4] = [1, 11, 14, 30];
 
 /// What is known of the operations of a run.
-pub struct Requests {
+pub(crate) struct Requests {
     workload: Arc<dyn Workload>,
     state: Mutex<State>,
 }
@@ -38,27 +38,27 @@ struct State {
 
 impl Requests {
     /// Nothing has been asked yet.
-    pub fn new(workload: Arc<dyn Workload>) -> Requests {
+    pub(crate) fn new(workload: Arc<dyn Workload>) -> Requests {
         Requests { workload, state: Mutex::default() }
     }
 
     /// What is asked.
-    pub fn workload(&self) -> &dyn Workload {
+    pub(crate) fn workload(&self) -> &dyn Workload {
         &*self.workload
     }
 
     /// Whether an operation may be carried out twice.
-    pub fn may_repeat(&self, operation: u32) -> bool {
+    pub(crate) fn may_repeat(&self, operation: u32) -> bool {
         lock(&self.state).exchanges.get(&operation).is_some_and(|said| self.workload.may_repeat(&said.request))
     }
 
     /// See [`super::NodesCluster::exchanges`].
-    pub fn exchanges(&self) -> BTreeMap<u32, Exchange> {
+    pub(crate) fn exchanges(&self) -> BTreeMap<u32, Exchange> {
         lock(&self.state).exchanges.clone()
     }
 
     /// One attempt: a message to the node, and the answer to it, if one comes in time.
-    pub async fn attempt(&self, cluster: &Shared, attempt: Attempt<'_>) -> Attempted {
+    pub(crate) async fn attempt(&self, cluster: &Shared, attempt: Attempt<'_>) -> Attempted {
         let Attempt { client, node, command, by, operation, number, timeout } = attempt;
         let asking = Asking { client: by, operation, op: command.op };
         let (msg_id, mut body) = self.begin(asking);

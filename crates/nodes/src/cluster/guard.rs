@@ -29,18 +29,18 @@ for group in $groups; do kill -KILL "-$group"; done
 static GUARD: OnceLock<Option<Mutex<ChildStdin>>> = OnceLock::new();
 
 /// A process group that dies with this process.
-pub struct Guarded(Pid);
+pub(crate) struct Guarded(Pid);
 
 impl Guarded {
     /// Names a group to the guard, by its leader, a child of this process. Until then, some microseconds after its start,
     /// nothing but the end of its input ends it.
-    pub fn new(leader: Pid) -> Guarded {
+    pub(crate) fn new(leader: Pid) -> Guarded {
         tell('+', leader);
         Guarded(leader)
     }
 
     /// Kills it. Its leader has not been waited for yet: afterwards the number may be another's.
-    pub fn kill(self) {
+    pub(crate) fn kill(self) {
         let _ = kill_process_group(self.0, Signal::KILL);
         tell('-', self.0);
     }

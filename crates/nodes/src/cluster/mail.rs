@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{Notify, oneshot};
 
 /// What a client is waiting for.
-pub struct Asked {
+pub(crate) struct Asked {
     /// The attempt, which names request and answer to the network.
     pub attempt: AttemptId,
     /// The host of the client.
@@ -28,7 +28,7 @@ pub struct Asked {
 }
 
 /// A node's answer to a client.
-pub struct Reply {
+pub(crate) struct Reply {
     /// The message.
     pub envelope: Arc<Envelope>,
     /// Who sent it: the node that was asked, or one to which that has handed the question on.
@@ -39,32 +39,32 @@ pub struct Reply {
 
 /// What waits for one process.
 #[derive(Default)]
-pub struct Mailbox {
+pub(crate) struct Mailbox {
     arrived: Mutex<VecDeque<(Option<Letter>, Arc<Envelope>)>>,
     changed: Notify,
 }
 
 impl Mailbox {
     /// Takes the first message, with its name if it came over the network.
-    pub fn take(&self) -> Option<(Option<Letter>, Arc<Envelope>)> {
+    pub(crate) fn take(&self) -> Option<(Option<Letter>, Arc<Envelope>)> {
         lock(&self.arrived).pop_front()
     }
 
     /// Puts a message of the node to itself behind the others.
-    pub fn put(&self, envelope: Envelope) {
+    pub(crate) fn put(&self, envelope: Envelope) {
         lock(&self.arrived).push_back((None, Arc::new(envelope)));
         self.changed.notify_one();
     }
 
     /// Returns once something has arrived.
-    pub async fn changed(&self) {
+    pub(crate) async fn changed(&self) {
         self.changed.notified().await;
     }
 }
 
 /// The mailboxes of the nodes, and the questions of the clients.
 #[derive(Default)]
-pub struct Mail {
+pub(crate) struct Mail {
     nodes: Mutex<BTreeMap<HostId, Arc<Mailbox>>>,
     /// By client and message number.
     asked: Mutex<BTreeMap<(String, u64), Asked>>,
@@ -82,7 +82,7 @@ struct Carried {
 
 impl Mail {
     /// The mailbox of a process that starts: an empty one. What its predecessor has not taken is lost.
-    pub fn open(&self, node: &Host) -> Arc<Mailbox> {
+    pub(crate) fn open(&self, node: &Host) -> Arc<Mailbox> {
         let mailbox = Arc::<Mailbox>::default();
         let before = lock(&self.nodes).insert(node.id(), mailbox.clone());
         let left = before.map(|before| std::mem::take(&mut *lock(&before.arrived))).unwrap_or_default();
@@ -93,23 +93,23 @@ impl Mail {
     }
 
     /// Enters a client's question, before it is sent.
-    pub fn ask(&self, client: &str, number: u64, asked: Asked) {
+    pub(crate) fn ask(&self, client: &str, number: u64, asked: Asked) {
         lock(&self.asked).insert((client.to_owned(), number), asked);
     }
 
     /// Reads what is known of a client's question.
-    pub fn asked<T>(&self, client: &str, number: u64, read: impl FnOnce(&mut Asked) -> T) -> Option<T> {
+    pub(crate) fn asked<T>(&self, client: &str, number: u64, read: impl FnOnce(&mut Asked) -> T) -> Option<T> {
         lock(&self.asked).get_mut(&(client.to_owned(), number)).map(read)
     }
 
     /// Whether a client of this name has ever asked, and where it lives.
-    pub fn client(&self, name: &str) -> Option<HostId> {
+    pub(crate) fn client(&self, name: &str) -> Option<HostId> {
         let asked = lock(&self.asked);
         asked.range((name.to_owned(), 0)..=(name.to_owned(), u64::MAX)).next().map(|(_, asked)| asked.client)
     }
 
     /// Sends a message, as a datagram: it arrives once, twice, late or never. One to the world is for a service.
-    pub fn send(self: &Arc<Self>, fabric: &Fabric, from: HostId, to: HostId, sending: Outgoing) {
+    pub(crate) fn send(self: &Arc<Self>, fabric: &Fabric, from: HostId, to: HostId, sending: Outgoing) {
         let Outgoing { envelope, class, cause, place, term } = sending;
         let payload = envelope.body.get().as_bytes();
         let sent = fabric.send(Sending { from, to, class, cause, payload, place });
@@ -140,7 +140,7 @@ impl Mail {
 }
 
 /// A message to be sent.
-pub struct Outgoing {
+pub(crate) struct Outgoing {
     /// The message.
     pub envelope: Envelope,
     /// Its kind, for faults that hit kinds.

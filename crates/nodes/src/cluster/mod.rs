@@ -8,8 +8,8 @@
 //! * `workload`: what clients ask, and what they make of the answers; `store`: the first of them. `client`: their attempts.
 //! * `provided`: the services that nodes may ask. `repetition`: whether a node answers the same events alike.
 
-pub mod answer;
-pub mod child;
+pub(crate) mod answer;
+pub(crate) mod child;
 mod client;
 #[cfg(unix)]
 mod guard;
@@ -18,14 +18,14 @@ mod node;
 mod outbox;
 mod pace;
 mod pipe;
-pub mod process_group;
-pub mod program;
+pub(crate) mod process_group;
+pub(crate) mod program;
 mod provided;
 mod real_time;
 mod repetition;
 mod stderr;
-pub mod store;
-pub mod workload;
+pub(crate) mod store;
+pub(crate) mod workload;
 
 use answer::Answer;
 use child::Child;
@@ -44,10 +44,10 @@ use std::time::Duration;
 use workload::{Exchange, Workload};
 
 /// Why a run has no outcome: something of this machine, and nothing that the seed decides.
-pub struct Broken(pub String);
+pub(crate) struct Broken(pub String);
 
 /// Why a node's process is of no use any more.
-pub enum Wrong {
+pub(crate) enum Wrong {
     /// It crashed, or broke the protocol: a fault of the program, the same in every run.
     Failed(String),
     /// See [`Broken`].
@@ -56,12 +56,12 @@ pub enum Wrong {
 
 /// The cluster. Its clones are one cluster.
 #[derive(Clone)]
-pub struct NodesCluster {
+pub(crate) struct NodesCluster {
     shared: Arc<Shared>,
 }
 
 /// What the nodes and clients of a run share.
-pub struct Shared {
+pub(crate) struct Shared {
     /// What each node is a process of.
     pub program: &'static Program,
     /// What nodes are told of their deployment.
@@ -82,7 +82,7 @@ pub struct Shared {
 
 impl NodesCluster {
     /// A cluster of this program's processes, which are asked this.
-    pub fn new(program: &'static Program, workload: Arc<dyn Workload>, deployment: &Deployment) -> NodesCluster {
+    pub(crate) fn new(program: &'static Program, workload: Arc<dyn Workload>, deployment: &Deployment) -> NodesCluster {
         let shared = Shared {
             program,
             deployment: deployment.clone(),
@@ -97,29 +97,29 @@ impl NodesCluster {
     }
 
     /// What was asked and answered so far, by the operation's id in the history.
-    pub fn exchanges(&self) -> BTreeMap<u32, Exchange> {
+    pub(crate) fn exchanges(&self) -> BTreeMap<u32, Exchange> {
         self.shared.requests.exchanges()
     }
 
     /// Which nodes have said that they lead, by term.
-    pub fn leaders(&self) -> BTreeMap<u64, BTreeSet<HostId>> {
+    pub(crate) fn leaders(&self) -> BTreeMap<u64, BTreeSet<HostId>> {
         lock(&self.shared.leaders).clone()
     }
 }
 
 impl Shared {
     /// Ends the run without an outcome.
-    pub fn break_off(&self, why: String) {
+    pub(crate) fn break_off(&self, why: String) {
         lock(&self.broken).get_or_insert(why);
     }
 
     /// A node says that it leads.
-    pub fn leads(&self, host: &Host, term: u64) {
+    pub(crate) fn leads(&self, host: &Host, term: u64) {
         lock(&self.leaders).entry(term).or_default().insert(host.id());
     }
 
     /// A process of a node starts.
-    pub fn starts(&self, host: &Host) {
+    pub(crate) fn starts(&self, host: &Host) {
         let mut transcript = lock(&self.transcript);
         match &mut *transcript {
             Some(transcript) => transcript.starts(host),
@@ -128,7 +128,7 @@ impl Shared {
     }
 
     /// Asks a node's process, and notes what it says if it is to be asked again.
-    pub fn ask(&self, host: &Host, child: &mut Child, event: &str) -> Result<Answer, Wrong> {
+    pub(crate) fn ask(&self, host: &Host, child: &mut Child, event: &str) -> Result<Answer, Wrong> {
         let answer = child.ask(event);
         if let Some(transcript) = &mut *lock(&self.transcript) {
             transcript.note(host, event, &answer);

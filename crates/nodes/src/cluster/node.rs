@@ -52,7 +52,7 @@ impl From<String> for End {
 }
 
 /// Runs a node's processes until it is killed. One whose disk fails is started again a second later, as by a supervisor.
-pub async fn run(cluster: Arc<Shared>, host: Host, first: Result<Child, Broken>) {
+pub(crate) async fn run(cluster: Arc<Shared>, host: Host, first: Result<Child, Broken>) {
     let mut child = Some(first);
     loop {
         let mailbox = cluster.mail.open(&host);

@@ -10,7 +10,7 @@ use schism::host::carrier::Letter;
 use schism::trace::{HostId, MessageKind};
 
 /// A node that sends.
-pub struct Outbox<'a> {
+pub(crate) struct Outbox<'a> {
     /// Its cluster.
     pub cluster: &'a Shared,
     /// Its host.
@@ -26,7 +26,7 @@ impl Outbox<'_> {
     ///
     /// # Errors
     /// When there is nobody of that name, or of the one to whom it goes.
-    pub fn send(&self, message: Message, letter: Option<&Letter>) -> Result<(), String> {
+    pub(crate) fn send(&self, message: Message, letter: Option<&Letter>) -> Result<(), String> {
         let (own, mail, fabric) = (self.host.name(), &self.cluster.mail, self.host.fabric());
         let Message { from, to, body, head } = message;
         let node = |name: &str| fabric.host(name).filter(|node| fabric.is_node(*node));
@@ -94,18 +94,18 @@ fn class(head: &Head) -> MessageKind {
 }
 
 /// What a node is told of a message: members of a JSON object.
-pub fn members(Envelope { src, dest, body, .. }: &Envelope) -> String {
+pub(crate) fn members(Envelope { src, dest, body, .. }: &Envelope) -> String {
     format!(r#""src":{},"dest":{},"body":{}"#, quoted(src), quoted(dest), body.get())
 }
 
 /// The names of all nodes as a JSON array.
-pub fn names(host: &Host) -> String {
+pub(crate) fn names(host: &Host) -> String {
     let names: Vec<String> = host.nodes().iter().map(|node| quoted(node)).collect();
     format!("[{}]", names.join(","))
 }
 
 /// A text as JSON.
-pub fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     serde_json::to_string(text).expect("text is JSON")
 }
 

@@ -15,7 +15,7 @@ const CATCH_UP: Duration = Duration::from_millis(50);
 
 /// Holds the simulator back, and stops the processes that are paused.
 #[derive(Default)]
-pub struct Pacer {
+pub(crate) struct Pacer {
     state: Mutex<State>,
 }
 
@@ -34,12 +34,12 @@ struct Watched {
 
 impl Pacer {
     /// A process of a node has started.
-    pub fn watch(&self, host: &Host, group: Arc<Mutex<ProcessGroup>>) {
+    pub(crate) fn watch(&self, host: &Host, group: Arc<Mutex<ProcessGroup>>) {
         lock(&self.state).watched.insert(host.id(), Watched { host: host.clone(), group, is_paused: false });
     }
 
     /// Waits until the time of the simulator's next step has come; at once if no process is watched.
-    pub fn step(&self) {
+    pub(crate) fn step(&self) {
         let wait = {
             let state = &mut *lock(&self.state);
             let Some(first) = state.watched.values().next() else { return };

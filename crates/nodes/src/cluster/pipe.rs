@@ -18,7 +18,7 @@ const LOOK: Duration = Duration::from_millis(100);
 const LEFT: usize = 1 << 20;
 
 /// One end, for as long as the process is wanted.
-pub struct Pipe<T> {
+pub(crate) struct Pipe<T> {
     end: T,
     is_over: Arc<AtomicBool>,
     left: usize,
@@ -26,12 +26,12 @@ pub struct Pipe<T> {
 
 impl<T: Handle> Pipe<T> {
     /// An end that is given up once `is_over` is set, which is when the process has been ended.
-    pub fn new(end: T, is_over: &Arc<AtomicBool>) -> Pipe<T> {
+    pub(crate) fn new(end: T, is_over: &Arc<AtomicBool>) -> Pipe<T> {
         Pipe { end, is_over: is_over.clone(), left: LEFT }
     }
 
     /// Whether there is something to read within this time, if only the end. Elsewhere than on Unix a read alone can tell.
-    pub fn has_more(&self, wait: Duration) -> bool {
+    pub(crate) fn has_more(&self, wait: Duration) -> bool {
         self.is_ready(true, wait)
     }
 
@@ -54,7 +54,7 @@ impl<T: Handle + Write> Pipe<T> {
     ///
     /// # Errors
     /// When the system refuses.
-    pub fn to_write(end: T, is_over: &Arc<AtomicBool>) -> io::Result<Pipe<T>> {
+    pub(crate) fn to_write(end: T, is_over: &Arc<AtomicBool>) -> io::Result<Pipe<T>> {
         #[cfg(unix)]
         rustix::io::ioctl_fionbio(&end, true)?;
         Ok(Pipe::new(end, is_over))

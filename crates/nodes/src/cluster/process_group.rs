@@ -13,13 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// The variable that no program gets to see: the salt of a course's held-out seeds.
-pub const SALT: &str = "SCHISM_COURSE_SALT";
+pub(crate) const SALT: &str = "SCHISM_COURSE_SALT";
 
 /// The three streams of a process.
-pub type Streams = (Pipe<ChildStdin>, Pipe<ChildStdout>, Pipe<ChildStderr>);
+pub(crate) type Streams = (Pipe<ChildStdin>, Pipe<ChildStdout>, Pipe<ChildStderr>);
 
 /// How programs are started in a sandbox.
-pub struct Launcher {
+pub(crate) struct Launcher {
     /// What stands before each command line.
     pub words: Vec<String>,
     /// Starts the whole.
@@ -29,12 +29,12 @@ pub struct Launcher {
 static LAUNCHER: OnceLock<Launcher> = OnceLock::new();
 
 /// From now on all programs are started in this way.
-pub fn launch_by(launcher: Launcher) {
+pub(crate) fn launch_by(launcher: Launcher) {
     LAUNCHER.get_or_init(|| launcher);
 }
 
 /// A running process, and the group of processes that it leads (on Unix).
-pub struct ProcessGroup {
+pub(crate) struct ProcessGroup {
     process: Child,
     /// Until it has been ended.
     #[cfg(unix)]
@@ -48,7 +48,7 @@ impl ProcessGroup {
     ///
     /// # Errors
     /// When there is no such program, or it cannot be started.
-    pub fn start(words: &[String], node: &str) -> Result<(ProcessGroup, Streams), Broken> {
+    pub(crate) fn start(words: &[String], node: &str) -> Result<(ProcessGroup, Streams), Broken> {
         let launcher = LAUNCHER.get();
         let mut line = launcher.map_or(&[][..], |launcher| &launcher.words).iter().chain(words);
         let mut command = Command::new(line.next().expect("a command line has a word"));
@@ -84,7 +84,7 @@ impl ProcessGroup {
     }
 
     /// Whether the process has ended. It is not waited for: its number stays its own, and its group can be killed.
-    pub fn has_ended(&mut self) -> bool {
+    pub(crate) fn has_ended(&mut self) -> bool {
         #[cfg(unix)]
         {
             let ends = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
@@ -95,7 +95,7 @@ impl ProcessGroup {
     }
 
     /// Stops all of it, or lets it go on. On other systems than Unix it goes on.
-    pub fn pause(&self, is_paused: bool) {
+    pub(crate) fn pause(&self, is_paused: bool) {
         #[cfg(unix)]
         if self.guarded.is_some() {
             let signal = if is_paused { Signal::STOP } else { Signal::CONT };
@@ -109,7 +109,7 @@ impl ProcessGroup {
     ///
     /// # Errors
     /// When that is not known.
-    pub fn end(&mut self) -> io::Result<ExitStatus> {
+    pub(crate) fn end(&mut self) -> io::Result<ExitStatus> {
         #[cfg(unix)]
         if let Some(guarded) = self.guarded.take() {
             guarded.kill();

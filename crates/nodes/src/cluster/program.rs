@@ -67,7 +67,7 @@ pub enum Pace {
 
 /// A program whose processes are the nodes of a cluster.
 #[derive(Debug)]
-pub struct Program {
+pub(crate) struct Program {
     /// The name of its system, which has the command line in it.
     pub name: String,
     /// The command line; the first word is the program.
@@ -86,7 +86,7 @@ const FIRST: [&str; 2] = [
 
 impl Program {
     /// Whether a process of it can be started on this machine, and does not end at once.
-    pub fn starts(&self) -> Result<(), SystemError> {
+    pub(crate) fn starts(&self) -> Result<(), SystemError> {
         let event = FIRST[usize::from(self.pace == Pace::RealTime)];
         child::starts(&self.words, &format!("{event}\n")).map_err(|Broken(why)| SystemError::DoesNotStart(why))
     }

@@ -18,13 +18,13 @@ const STATES: u64 = 32;
 const REPLICAS: usize = 5;
 
 /// Whether a service has this name.
-pub fn is_service(name: &str) -> bool {
+pub(crate) fn is_service(name: &str) -> bool {
     matches!(name, "lin-kv" | "seq-kv" | "lww-kv" | "lin-tso")
 }
 
 /// The services of a run.
 #[derive(Default)]
-pub struct Provided {
+pub(crate) struct Provided {
     linearizable: Store,
     sequential: Sequential,
     replicas: [Replica; REPLICAS],
@@ -34,7 +34,7 @@ pub struct Provided {
 
 impl Provided {
     /// The answer to a request; `None` if it has no number that an answer could name.
-    pub fn answer(&mut self, seed: u64, request: &Envelope) -> Option<Envelope> {
+    pub(crate) fn answer(&mut self, seed: u64, request: &Envelope) -> Option<Envelope> {
         let in_reply_to = request.head.msg_id?;
         self.requests += 1;
         let draws = [0, 1, 2].map(|question| rng::hash(seed, &[0x7365_7276, self.requests, question]));

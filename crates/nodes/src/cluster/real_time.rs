@@ -26,7 +26,7 @@ const LOOK: Duration = Duration::from_millis(1);
 const FAREWELL: Duration = Duration::from_secs(3);
 
 /// A running process. It is killed when this is dropped.
-pub struct RealTimeChild {
+pub(crate) struct RealTimeChild {
     group: Arc<Mutex<ProcessGroup>>,
     /// What it is told, on the way: a process that does not read stops nobody.
     told: Sender<String>,
@@ -42,7 +42,7 @@ impl RealTimeChild {
     ///
     /// # Errors
     /// When there is no such program, or it cannot be started.
-    pub fn start(words: &[String], node: &str) -> Result<RealTimeChild, Broken> {
+    pub(crate) fn start(words: &[String], node: &str) -> Result<RealTimeChild, Broken> {
         let patience = patience().map_err(Broken)?;
         let (group, (stdin, stdout, stderr)) = ProcessGroup::start(words, node)?;
         let (told, telling) = channel();
@@ -111,7 +111,7 @@ fn read(stdout: impl Read, lines: &SyncSender<Result<String, String>>) {
 }
 
 /// Runs a node's process until it is killed, or ends by itself: then it starts again a second later.
-pub async fn run(cluster: Arc<Shared>, host: Host, first: Result<RealTimeChild, Broken>) {
+pub(crate) async fn run(cluster: Arc<Shared>, host: Host, first: Result<RealTimeChild, Broken>) {
     let mailbox = cluster.mail.open(&host);
     let why = match first {
         Ok(process) => {

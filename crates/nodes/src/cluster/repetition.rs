@@ -13,7 +13,7 @@ const BYTES: usize = 48 << 20;
 const ANSWER: usize = 4 << 10;
 
 /// What the first process of one node was told and answered, from its start.
-pub struct Transcript {
+pub(crate) struct Transcript {
     host: HostId,
     node: String,
     said: Vec<(String, Said)>,
@@ -25,7 +25,7 @@ pub struct Transcript {
 
 impl Transcript {
     /// An empty one, if this node is the one of its run that is asked again: over all seeds each is.
-    pub fn of(host: &Host) -> Option<Transcript> {
+    pub(crate) fn of(host: &Host) -> Option<Transcript> {
         let nodes = host.nodes().len() as u64;
         let chosen = HostId((host.fabric().seed() % nodes) as u16 + 1);
         let transcript = || {
@@ -36,17 +36,17 @@ impl Transcript {
     }
 
     /// The node's name.
-    pub fn node(&self) -> &str {
+    pub(crate) fn node(&self) -> &str {
         &self.node
     }
 
     /// A process of a node starts: if it is not the first of this one, nothing more is written down.
-    pub fn starts(&mut self, host: &Host) {
+    pub(crate) fn starts(&mut self, host: &Host) {
         self.is_over |= self.host == host.id();
     }
 
     /// Writes down what a node said, if it is this one.
-    pub fn note(&mut self, host: &Host, event: &str, answer: &Result<Answer, Wrong>) {
+    pub(crate) fn note(&mut self, host: &Host, event: &str, answer: &Result<Answer, Wrong>) {
         if self.host != host.id() || self.is_over {
             return;
         }
@@ -62,7 +62,7 @@ impl Transcript {
     ///
     /// # Errors
     /// When it gives no answer in time.
-    pub fn differs(&self, words: &[String]) -> Result<Option<String>, Broken> {
+    pub(crate) fn differs(&self, words: &[String]) -> Result<Option<String>, Broken> {
         let mut child = Child::start(words, &self.node)?;
         for (number, (event, before)) in self.said.iter().enumerate() {
             let answer = child.ask(event);

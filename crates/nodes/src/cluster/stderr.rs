@@ -11,11 +11,11 @@ const LINES: usize = 8;
 const CHARACTERS: usize = 400;
 
 /// The last lines so far.
-pub struct StandardError(StderrTail);
+pub(crate) struct StandardError(StderrTail);
 
 impl StandardError {
     /// Those of a process with this standard error.
-    pub fn of(stderr: impl Read + Send + 'static) -> StandardError {
+    pub(crate) fn of(stderr: impl Read + Send + 'static) -> StandardError {
         StandardError(StderrTail::follow(stderr, LINES, |line| {
             tracing::info!(target: "schism::nodes", "{}", line.trim_end());
             Some(line.trim().chars().take(CHARACTERS).collect())
@@ -24,7 +24,7 @@ impl StandardError {
 
     /// How a process ended at some point, in words that are the same on every machine as far as that is in our hands. What it
     /// wrote last may be on its way: it is awaited for so long.
-    pub fn after(&self, ended: io::Result<ExitStatus>, at: &str, patience: Duration) -> String {
+    pub(crate) fn after(&self, ended: io::Result<ExitStatus>, at: &str, patience: Duration) -> String {
         let how = match ended {
             Ok(status) => match status.code() {
                 Some(code) => format!("ended with exit status {code}"),

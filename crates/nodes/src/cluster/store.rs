@@ -9,7 +9,7 @@ const KEY_ALREADY_EXISTS: u64 = 21;
 const PRECONDITION_FAILED: u64 = 22;
 
 /// The workload `lin-kv`. The history says all that is to be judged.
-pub struct Store;
+pub(crate) struct Store;
 
 impl Workload for Store {
     fn request(&self, asking: Asking) -> Value {

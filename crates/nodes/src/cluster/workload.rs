@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// An operation for which a client asks.
 #[derive(Debug, Clone, Copy)]
-pub struct Asking {
+pub(crate) struct Asking {
     /// The client, numbered across sites.
     pub client: u32,
     /// The operation's id in the history.
@@ -20,7 +20,7 @@ pub struct Asking {
 }
 
 /// What clients ask, and what they make of the answers.
-pub trait Workload: Send + Sync {
+pub(crate) trait Workload: Send + Sync {
     /// The request that stands for an operation of the script: its type and its fields.
     fn request(&self, asking: Asking) -> Value;
 
@@ -49,7 +49,7 @@ pub trait Workload: Send + Sync {
 
 /// An operation with what was said in it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Exchange {
+pub(crate) struct Exchange {
     /// What was asked.
     pub request: Value,
     /// Who answered, and the body of the answer.
@@ -60,7 +60,7 @@ pub struct Exchange {
 ///
 /// # Errors
 /// When it is not there, or not of this form; as [`Workload::answer`] has it.
-pub fn field<'a, T: Deserialize<'a>>(answer: &'a Value, name: &str) -> Result<T, String> {
+pub(crate) fn field<'a, T: Deserialize<'a>>(answer: &'a Value, name: &str) -> Result<T, String> {
     let told = answer.get(name).ok_or_else(|| format!("has no `{name}`"))?;
     T::deserialize(told).map_err(|error| format!("has a `{name}` of another form ({error})"))
 }

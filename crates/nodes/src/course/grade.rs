@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// Why a run did not pass. All but the last two are functions of program and seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reason {
+pub(crate) enum Reason {
     /// A check failed.
     Check(CheckName),
     /// Nothing failed, but too little happened: not enough was acknowledged, or by one leader only.
@@ -23,10 +23,10 @@ pub enum Reason {
 
 impl Reason {
     /// The names of those that are no checks.
-    pub const OTHERS: &'static [&'static str] = &["inconclusive", "unrepeatable", "no_answer", "too_slow"];
+    pub(crate) const OTHERS: &'static [&'static str] = &["inconclusive", "unrepeatable", "no_answer", "too_slow"];
 
     /// The name in files: a check's, or one of [`Reason::OTHERS`].
-    pub fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             Reason::Check(check) => check.name(),
             Reason::Inconclusive => "inconclusive",
@@ -37,14 +37,14 @@ impl Reason {
     }
 
     /// Whether it says something about this machine, too, so that more seeds would only take more time.
-    pub fn is_about_time(&self) -> bool {
+    pub(crate) fn is_about_time(&self) -> bool {
         matches!(self, Reason::NoAnswer | Reason::TooSlow)
     }
 }
 
 /// A run that did not pass.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Failed {
+pub(crate) struct Failed {
     /// Its seed.
     pub seed: u64,
     /// Why.
@@ -55,7 +55,7 @@ pub struct Failed {
 
 /// What the seeds of one part of a trial showed. They are run in order, up to the first that fails.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Tried {
+pub(crate) struct Tried {
     /// How many were run.
     pub run: usize,
     /// The last of these, if it did not pass.
@@ -66,7 +66,7 @@ pub struct Tried {
 ///
 /// # Errors
 /// When the scenario cannot be run at all.
-pub fn try_seed(
+pub(crate) fn try_seed(
     scenario: &Scenario,
     system: System,
     seed: u64,

@@ -4,7 +4,7 @@
 //! A course is data: a file in TOML and the scenarios that it names. A *trial* is a scenario with seeds. Those for
 //! *practice* everybody knows; the *held-out* ones follow from a salt that the teacher keeps. [`grade`](mod@grade) runs them.
 
-pub mod grade;
+pub(crate) mod grade;
 
 use crate::Service;
 use grade::Reason;
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strum::VariantNames;
 
 /// The version of the file format that this build reads.
-pub const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 1;
 /// The most seeds of one kind in a trial.
 const SEEDS: u64 = 10_000;
 /// Held-out seeds have so many bits, so that a person can copy one.
@@ -26,7 +26,7 @@ const SEED_BITS: u32 = 40;
 /// A course, as its file has it.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Course {
+pub(crate) struct Course {
     /// The file format's version, [`VERSION`].
     pub version: u32,
     /// One line.
@@ -41,7 +41,7 @@ pub struct Course {
 /// A step: something to build.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Step {
+pub(crate) struct Step {
     /// Lower case, digits and hyphens.
     pub name: String,
     /// One line.
@@ -61,7 +61,7 @@ pub struct Step {
 /// A scenario under some seeds.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Trial {
+pub(crate) struct Trial {
     /// Lower case, digits and hyphens.
     pub name: String,
     /// The path of the scenario's file, from the course's folder.
@@ -79,7 +79,7 @@ pub struct Trial {
 /// Which seeds of a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Part {
+pub(crate) enum Part {
     /// Those that everybody knows.
     Practice,
     /// Those that follow from the salt.
@@ -91,7 +91,7 @@ impl Course {
     ///
     /// # Errors
     /// What is wrong, with its line where it has one, and what helps.
-    pub fn parse(text: &str) -> Result<Course, String> {
+    pub(crate) fn parse(text: &str) -> Result<Course, String> {
         let course: Course = toml::from_str(text).map_err(|error| problem(text, &error))?;
         if course.version != VERSION {
             return Err(format!("version {} of the format is unknown; this build reads {VERSION}", course.version));
@@ -114,7 +114,7 @@ impl Course {
     }
 
     /// What helps a student whose program failed in this way at a step.
-    pub fn hint<'a>(&'a self, step: &'a Step, reason: &Reason) -> Option<&'a str> {
+    pub(crate) fn hint<'a>(&'a self, step: &'a Step, reason: &Reason) -> Option<&'a str> {
         let name = reason.name();
         step.hints.get(name).or_else(|| self.hints.get(name)).map(String::as_str)
     }
@@ -125,7 +125,7 @@ impl Trial {
     ///
     /// # Errors
     /// When the text in the file is not of that form.
-    pub fn practice_seeds(&self) -> Result<Vec<u64>, String> {
+    pub(crate) fn practice_seeds(&self) -> Result<Vec<u64>, String> {
         let seeds: Seeds =
             self.practice.parse().map_err(|error| format!("practice = \"{}\": {error}", self.practice))?;
         if seeds.count() > SEEDS {
@@ -135,7 +135,7 @@ impl Trial {
     }
 
     /// The seeds that follow from a salt; others for each step and trial.
-    pub fn held_out_seeds(&self, step: &Step, salt: &str) -> Vec<u64> {
+    pub(crate) fn held_out_seeds(&self, step: &Step, salt: &str) -> Vec<u64> {
         let seed = |number: u64| {
             let mut hasher = Sha256::new();
             for part in [salt, &step.name, &self.name, &number.to_string()] {
@@ -150,14 +150,14 @@ impl Trial {
 }
 
 /// What is wrong with a file in TOML, in one line.
-pub fn problem(text: &str, error: &toml::de::Error) -> String {
+pub(crate) fn problem(text: &str, error: &toml::de::Error) -> String {
     let before = error.span().and_then(|span| text.get(..span.start));
     let message = error.message();
     before.map_or_else(|| message.to_owned(), |before| format!("line {}: {message}", before.matches('\n').count() + 1))
 }
 
 /// A step with its trials' scenarios, ready to be run.
-pub struct Ready<'a> {
+pub(crate) struct Ready<'a> {
     /// The step.
     pub step: &'a Step,
     /// Each trial with its scenario.

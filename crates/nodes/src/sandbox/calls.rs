@@ -19,7 +19,7 @@ const CACHESTAT: i64 = 451;
 ///
 /// # Errors
 /// When the kernel refuses.
-pub fn restrict() -> io::Result<()> {
+pub(crate) fn restrict() -> io::Result<()> {
     // Locks on files that all may read are seen by all. Programs lock files of their own too, and must not fail by that.
     let locks = [libc::F_SETLK, libc::F_SETLKW, libc::F_OFD_SETLK, libc::F_OFD_SETLKW, libc::F_SETLEASE];
     // Nor must they fail by advice on which parts of a file stay in memory, where all that may read it would find them.

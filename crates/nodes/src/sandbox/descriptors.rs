@@ -8,7 +8,7 @@ use std::path::Path;
 const NAMED: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
 
 /// Closes all that this process has inherited but its three streams. Only where nothing has been opened yet.
-pub fn close_inherited() {
+pub(crate) fn close_inherited() {
     let Ok(open) = fs::read_dir(NAMED[1]) else { return };
     let open: Vec<i32> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     // The one with which the folder was read is closed already.
@@ -18,7 +18,7 @@ pub fn close_inherited() {
 }
 
 /// Closes the descriptor that a path names, if it names one that was inherited.
-pub fn close_named(path: &Path) {
+pub(crate) fn close_named(path: &Path) {
     let number = NAMED.iter().find_map(|folder| path.strip_prefix(folder).ok()?.to_str()?.parse::<i32>().ok());
     if let Some(number) = number.filter(|number| *number > 2) {
         let _ = close(number);

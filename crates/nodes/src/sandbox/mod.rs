@@ -11,10 +11,10 @@
 //! program more for each process of a node, of which a class has many thousands.
 
 mod calls;
-pub mod descriptors;
+pub(crate) mod descriptors;
 mod view;
 
-pub use view::{HAND_IN, View};
+pub(crate) use view::{HAND_IN, View};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
@@ -30,7 +30,7 @@ use std::process::{Child, Command};
 use std::{fs, thread};
 
 /// This program, wherever it lies: in a sandbox its file is not to be seen.
-pub const SELF: &str = "/proc/self/exe";
+pub(crate) const SELF: &str = "/proc/self/exe";
 
 /// The bytes that a process may write to, `/tmp` apart. Address space is not bounded: some runtimes map far more than they use.
 const MEMORY: u64 = 4 << 30;
@@ -44,7 +44,7 @@ const USERS: u32 = 1 << 30;
 const NOT_STARTED: u8 = 127;
 
 /// The command that runs this program, in a role, as a grader; it ends at the latest with this process.
-pub fn grader(program: &Path, role: &str) -> Command {
+pub(crate) fn grader(program: &Path, role: &str) -> Command {
     // Root needs no namespace of users, and hands programs on to nobody.
     contained(program, role, !geteuid().is_root())
 }
@@ -53,7 +53,7 @@ pub fn grader(program: &Path, role: &str) -> Command {
 ///
 /// # Errors
 /// When there can be no namespaces, or no process.
-pub fn spawn(command: &mut Command) -> io::Result<Child> {
+pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     // The grader's network has no way out, and no process in a cell gets a socket: a network for each would cost more than all
     // the rest.
     let own = CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC;
@@ -70,7 +70,7 @@ pub fn spawn(command: &mut Command) -> io::Result<Child> {
 
 /// Turns the first process of a cell into the program that it is for. Without a program it only tries whether there can be
 /// a cell.
-pub fn exec(mut words: impl Iterator<Item = OsString>) -> u8 {
+pub(crate) fn exec(mut words: impl Iterator<Item = OsString>) -> u8 {
     let program = words.next();
     descriptors::close_inherited();
     let refused = |why: String| {

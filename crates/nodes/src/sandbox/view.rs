@@ -9,7 +9,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 /// Where they find what was handed in.
-pub const HAND_IN: &str = "/hand-in";
+pub(crate) const HAND_IN: &str = "/hand-in";
 
 /// Where the new root is made. No program needs what the kernel shows there.
 const ROOT: &str = "/sys";
@@ -38,7 +38,7 @@ const MOST: &str = "1 GiB";
 const NONE: Option<&str> = None;
 
 /// What to show.
-pub struct View<'a> {
+pub(crate) struct View<'a> {
     /// The folder that was handed in.
     pub hand_in: Option<&'a Path>,
     /// The variable PATH: these folders are shown as well.
@@ -54,7 +54,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// What cannot be shown, and why.
-    pub fn enter(&self) -> io::Result<()> {
+    pub(crate) fn enter(&self) -> io::Result<()> {
         umask(Mode::from_raw_mode(0o022));
         let root = Path::new(ROOT);
         let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;

@@ -8,7 +8,7 @@ use schism::kv::Response;
 use serde_json::{Value, json};
 
 /// A counter.
-pub struct Counter {
+pub(crate) struct Counter {
     /// Whether less than nothing may be added.
     pub shrinks: bool,
 }

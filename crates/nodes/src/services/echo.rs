@@ -6,7 +6,7 @@ use schism::kv::Response;
 use serde_json::{Value, json};
 
 /// The workload.
-pub struct Echo;
+pub(crate) struct Echo;
 
 impl Workload for Echo {
     fn request(&self, asking: Asking) -> Value {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The workload.
-pub struct Leader;
+pub(crate) struct Leader;
 
 impl Workload for Leader {
     fn request(&self, _: Asking) -> Value {

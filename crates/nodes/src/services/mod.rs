@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What the nodes are asked, and which answers are right; `None`: a store is judged as all stores are.
-pub fn model(service: Service) -> Option<Arc<dyn Model>> {
+pub(crate) fn model(service: Service) -> Option<Arc<dyn Model>> {
     Some(match service {
         Service::LinKv => return None,
         Service::Echo => Arc::new(echo::Echo),
@@ -42,13 +42,13 @@ pub fn model(service: Service) -> Option<Arc<dyn Model>> {
 }
 
 /// A workload with a model of its right answers.
-pub trait Model: Workload {
+pub(crate) trait Model: Workload {
     /// What is wrong with what was said, in the order of the history: the first of each kind.
     fn wrong(&self, turns: &[Turn], known: &Known) -> Vec<Violation>;
 }
 
 /// What is known beside the answers.
-pub struct Known {
+pub(crate) struct Known {
     /// Which nodes have said that they lead, by term.
     pub leaders: BTreeMap<u64, BTreeSet<HostId>>,
     /// What transactions are held to.
@@ -56,7 +56,7 @@ pub struct Known {
 }
 
 /// Judges what clients asked the nodes of a cluster.
-pub struct ServiceJudge {
+pub(crate) struct ServiceJudge {
     /// Knows what was asked and answered.
     pub cluster: NodesCluster,
     /// Knows what is right.
@@ -74,7 +74,7 @@ impl Judge for ServiceJudge {
 }
 
 /// An operation with what was said in it.
-pub struct Turn<'a> {
+pub(crate) struct Turn<'a> {
     /// The operation.
     pub operation: &'a Operation,
     said: &'a Exchange,

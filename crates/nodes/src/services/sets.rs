@@ -8,7 +8,7 @@ use schism::kv::Response;
 use serde_json::{Value, json};
 
 /// A set that only grows, with the words of its workload.
-pub struct Set {
+pub(crate) struct Set {
     /// The type of a request that adds.
     add: &'static str,
     /// Its field with what is added.
@@ -18,9 +18,9 @@ pub struct Set {
 }
 
 /// The workload `broadcast`.
-pub const BROADCAST: Set = Set { add: "broadcast", element: "message", elements: "messages" };
+pub(crate) const BROADCAST: Set = Set { add: "broadcast", element: "message", elements: "messages" };
 /// The workload `g-set`.
-pub const G_SET: Set = Set { add: "add", element: "element", elements: "value" };
+pub(crate) const G_SET: Set = Set { add: "add", element: "element", elements: "value" };
 
 impl Workload for Set {
     fn request(&self, asking: Asking) -> Value {

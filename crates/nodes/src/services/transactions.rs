@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// Reads of lists, and appends to them.
-pub struct ListAppend;
+pub(crate) struct ListAppend;
 
 impl Workload for ListAppend {
     fn request(&self, asking: Asking) -> Value {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The workload.
-pub struct UniqueIds;
+pub(crate) struct UniqueIds;
 
 impl Workload for UniqueIds {
     fn request(&self, _: Asking) -> Value {

@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 use tempfile::TempDir;
 
 /// One node for a second: enough to see what a program does with its first events.
-pub const SECOND: &str = r#"
+pub(crate) const SECOND: &str = r#"
 version = 1
 name = "second"
 title = "One node for a second"
@@ -49,9 +49,9 @@ practice = "0..2"
 held_out = 2
 "#;
 
-pub const PYTHON: (&str, &str) = ("nodes.toml", "node = \"python3 node.py\"\n");
+pub(crate) const PYTHON: (&str, &str) = ("nodes.toml", "node = \"python3 node.py\"\n");
 
-pub const ECHO: &str = r#"
+pub(crate) const ECHO: &str = r#"
 import json, sys
 for line in sys.stdin:
     event = json.loads(line)
@@ -67,7 +67,7 @@ fn ours() -> PathBuf {
 }
 
 /// The command that grades a folder, without a salt.
-pub fn grade(course: &Path, folder: &Path) -> Command {
+pub(crate) fn grade(course: &Path, folder: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
     command.args(["course", "grade"]).arg(folder).arg("--course").arg(course).env_remove("SCHISM_COURSE_SALT");
     command
@@ -78,14 +78,14 @@ fn schism(course: &Path, folder: &Path, more: &[&str]) -> Output {
 }
 
 /// The lines about trials and about students.
-pub fn lines(output: &Output) -> (Vec<Value>, Vec<Value>) {
+pub(crate) fn lines(output: &Output) -> (Vec<Value>, Vec<Value>) {
     let text = String::from_utf8_lossy(&output.stdout);
     let all = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON lines"));
     let (trials, others): (Vec<_>, Vec<_>) = all.partition(|line| line["kind"] == "trial");
     (trials, others.into_iter().filter(|line| line["kind"] == "student").collect())
 }
 
-pub fn graded(course: &Path, folder: &Path, more: &[&str]) -> (Vec<Value>, Vec<Value>) {
+pub(crate) fn graded(course: &Path, folder: &Path, more: &[&str]) -> (Vec<Value>, Vec<Value>) {
     let output = schism(course, folder, &[more, &["--format", "json"]].concat());
     let (trials, students) = lines(&output);
     assert!(!students.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -93,7 +93,7 @@ pub fn graded(course: &Path, folder: &Path, more: &[&str]) -> (Vec<Value>, Vec<V
 }
 
 /// The course of one step, in a folder.
-pub fn one_step() -> TempDir {
+pub(crate) fn one_step() -> TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("course.toml"), ONE_STEP).expect("a file");
     std::fs::write(folder.path().join("second.toml"), SECOND).expect("a file");
@@ -101,7 +101,7 @@ pub fn one_step() -> TempDir {
 }
 
 /// A folder as a student hands it in, in a class's.
-pub fn hand_in(class: &Path, student: &str, files: &[(&str, &str)]) {
+pub(crate) fn hand_in(class: &Path, student: &str, files: &[(&str, &str)]) {
     std::fs::create_dir(class.join(student)).expect("a folder");
     for (name, text) in files {
         std::fs::write(class.join(student).join(name), text).expect("a file");

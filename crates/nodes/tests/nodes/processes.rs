@@ -23,7 +23,7 @@ fn processes(text: &str) -> Vec<String> {
 }
 
 /// Sends a signal to a process, and returns whether it exists.
-pub fn signal(pid: &str, signal: Signal) -> bool {
+pub(crate) fn signal(pid: &str, signal: Signal) -> bool {
     kill_process(pid.parse().ok().and_then(Pid::from_raw).expect("a process id"), signal).is_ok()
 }
 

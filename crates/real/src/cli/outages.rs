@@ -29,7 +29,7 @@ struct Row<'a> {
 }
 
 /// Runs every subject with every seed, which takes as long as the scenario lasts each time, and prints a row for each fault.
-pub fn table(
+pub(crate) fn table(
     options: &Options,
     scenario: &Scenario,
     subjects: &[SystemUnderTest],

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 type Connection = SendRequest<Full<Bytes>>;
 
 /// Clients of etcd.
-pub struct Etcd {
+pub(crate) struct Etcd {
     networks: Arc<Networks>,
     port: u16,
     local_reads: bool,
@@ -32,7 +32,7 @@ pub struct Etcd {
 
 impl Etcd {
     /// Clients without a connection yet.
-    pub fn new(networks: Arc<Networks>, port: u16, local_reads: bool) -> Etcd {
+    pub(crate) fn new(networks: Arc<Networks>, port: u16, local_reads: bool) -> Etcd {
         Etcd { networks, port, local_reads, idle: RefCell::default() }
     }
 

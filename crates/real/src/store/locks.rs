@@ -19,7 +19,7 @@ use tokio::time::Instant;
 /// What a contender wants of its session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Wish {
+pub(crate) enum Wish {
     /// Nothing but that it lasts.
     Renew,
     /// The lock.
@@ -29,7 +29,7 @@ pub enum Wish {
 }
 
 /// What it gets.
-pub struct Answer {
+pub(crate) struct Answer {
     /// Whether the wish was granted; not so if somebody else has the lock.
     pub is_granted: bool,
     /// Until when its holder may count on the session from now on, if that has changed.
@@ -37,7 +37,7 @@ pub struct Answer {
 }
 
 /// A session with a store.
-pub trait Lease {
+pub(crate) trait Lease {
     /// Asks for something. After an error the session is lost.
     fn ask(&mut self, wish: Wish) -> Local<'_, io::Result<Answer>>;
 }
@@ -46,7 +46,7 @@ pub trait Lease {
 type Wished = (Wish, oneshot::Sender<bool>);
 
 /// Contenders for one lock.
-pub struct Locks {
+pub(crate) struct Locks {
     contenders: Contenders,
     /// Each contender's session.
     sessions: RefCell<BTreeMap<HostId, mpsc::UnboundedSender<Wished>>>,
@@ -61,12 +61,12 @@ struct Contenders {
 
 impl Locks {
     /// Contenders with sessions of this length.
-    pub fn new(store: Rc<dyn Store>, fabric: Arc<Fabric>, session: Duration) -> Locks {
+    pub(crate) fn new(store: Rc<dyn Store>, fabric: Arc<Fabric>, session: Duration) -> Locks {
         Locks { contenders: Contenders { store, fabric, session }, sessions: RefCell::default() }
     }
 
     /// Acquires the lock for a write, and releases it for a read.
-    pub async fn perform(&self, asking: &Asking) -> Result<Done, Trouble> {
+    pub(crate) async fn perform(&self, asking: &Asking) -> Result<Done, Trouble> {
         let wish = if asking.op.is_write() { Wish::Acquire } else { Wish::Release };
         let known = self.sessions.borrow().get(&asking.client).filter(|session| !session.is_closed()).cloned();
         let session = known.unwrap_or_else(|| {

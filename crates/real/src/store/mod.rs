@@ -30,10 +30,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A future of the thread on which all clients live.
-pub type Local<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+pub(crate) type Local<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// An operation to be sent.
-pub struct Asking {
+pub(crate) struct Asking {
     /// The client, numbered across sites.
     pub by: u32,
     /// The host on which it lives.
@@ -50,7 +50,7 @@ pub struct Asking {
 
 /// An operation that took effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Done {
+pub(crate) struct Done {
     /// What it returned.
     pub outcome: Response,
     /// The node that answered.
@@ -61,7 +61,7 @@ pub struct Done {
 
 /// Why there is no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trouble {
+pub(crate) enum Trouble {
     /// The operation has not taken effect and will not.
     Refused,
     /// It may have.
@@ -70,7 +70,7 @@ pub enum Trouble {
 
 /// What a node says of itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct View {
+pub(crate) struct View {
     /// Its role.
     pub role: Role,
     /// The term or epoch in which it has it; 0 if it names none.
@@ -80,7 +80,7 @@ pub struct View {
 }
 
 /// A protocol between clients and the nodes of a store.
-pub trait Store {
+pub(crate) trait Store {
     /// Sends one operation and waits for the answer. The caller sets the deadline, by dropping the future.
     fn perform<'a>(&'a self, asking: &'a Asking) -> Local<'a, Result<Done, Trouble>>;
 
@@ -104,7 +104,7 @@ pub trait Store {
 }
 
 /// Starts the client of a protocol. Adapters get the `directory` for their files, and the clients' attempt timeout.
-pub async fn start(
+pub(crate) async fn start(
     protocol: &Protocol,
     topology: &Topology,
     networks: &Arc<Networks>,
@@ -123,14 +123,14 @@ pub async fn start(
 }
 
 /// A store whose nodes are other people's processes, as its clients see it.
-pub struct Foreign {
+pub(crate) struct Foreign {
     store: Rc<dyn Store>,
     locks: Option<Locks>,
 }
 
 impl Foreign {
     /// With a `lock_session`, clients contend for a lock instead of reading and writing keys.
-    pub fn new(store: Rc<dyn Store>, fabric: &Arc<Fabric>, lock_session: Option<Duration>) -> Foreign {
+    pub(crate) fn new(store: Rc<dyn Store>, fabric: &Arc<Fabric>, lock_session: Option<Duration>) -> Foreign {
         let locks = lock_session.map(|session| Locks::new(store.clone(), fabric.clone(), session));
         Foreign { store, locks }
     }

@@ -28,7 +28,7 @@ end
 return {0, found}";
 
 /// Clients of Redis.
-pub struct Redis {
+pub(crate) struct Redis {
     networks: Arc<Networks>,
     port: u16,
     sentinel: Option<u16>,
@@ -39,7 +39,7 @@ pub struct Redis {
 
 impl Redis {
     /// Clients without a connection yet.
-    pub fn new(networks: Arc<Networks>, port: u16, sentinel: Option<u16>, nodes: usize) -> Redis {
+    pub(crate) fn new(networks: Arc<Networks>, port: u16, sentinel: Option<u16>, nodes: usize) -> Redis {
         Redis { networks, port, sentinel, nodes, primaries: RefCell::default() }
     }
 

@@ -6,7 +6,7 @@ use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 
 /// Decides the fates of a run's messages and records the message faults.
-pub struct Fates {
+pub(crate) struct Fates {
     seed: u64,
     /// An explicit list of message faults, which replaces the hashes of loss, reordering and duplication.
     explicit: Option<BTreeMap<Place, Fate>>,
@@ -17,7 +17,7 @@ pub struct Fates {
 
 impl Fates {
     /// Decided by hashes of the seed, or by a list.
-    pub fn new(seed: u64, message_faults: Option<Vec<MessageFault>>) -> Fates {
+    pub(crate) fn new(seed: u64, message_faults: Option<Vec<MessageFault>>) -> Fates {
         let explicit = message_faults.map(|message_faults| {
             let mut fates: BTreeMap<Place, Fate> = BTreeMap::new();
             for message_fault in &message_faults {
@@ -30,7 +30,7 @@ impl Fates {
     }
 
     /// The name of the next message of `kind` from `from` to `to`: its count, or `n` on client links.
-    pub fn place(&mut self, from: HostId, to: HostId, kind: MessageKind, n: Option<u64>) -> Place {
+    pub(crate) fn place(&mut self, from: HostId, to: HostId, kind: MessageKind, n: Option<u64>) -> Place {
         let n = n.unwrap_or_else(|| {
             let count = self.counts.entry((from, to, kind)).or_insert(0);
             *count += 1;
@@ -40,7 +40,7 @@ impl Fates {
     }
 
     /// The fate of the message of this name, and its jitter in nanoseconds.
-    pub fn decide(&mut self, place: Place, chaos: &Chaos) -> (Fate, u64) {
+    pub(crate) fn decide(&mut self, place: Place, chaos: &Chaos) -> (Fate, u64) {
         let fate = match &self.explicit {
             Some(fates) => fates.get(&place).copied().unwrap_or_default(),
             None => chaos.decide(self.seed, &place),
@@ -50,7 +50,7 @@ impl Fates {
     }
 
     /// Every act so far, in the order in which they were decided.
-    pub fn take_message_faults(&mut self) -> Vec<MessageFault> {
+    pub(crate) fn take_message_faults(&mut self) -> Vec<MessageFault> {
         std::mem::take(&mut self.message_faults)
     }
 }

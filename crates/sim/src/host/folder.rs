@@ -35,30 +35,30 @@ mod absent {
     use std::time::Duration;
 
     /// None.
-    pub struct Folder;
+    pub(crate) struct Folder;
 
     impl Folder {
-        pub fn new(_host: HostId, _fabric: Arc<Fabric>) -> Folder {
+        pub(crate) fn new(_host: HostId, _fabric: Arc<Fabric>) -> Folder {
             Folder
         }
 
-        pub fn begin_step(&self, _now: Duration) {}
+        pub(crate) fn begin_step(&self, _now: Duration) {}
 
-        pub fn end_step(&self) -> (Duration, Option<u32>) {
+        pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
             (Duration::ZERO, None)
         }
 
-        pub fn is_dirty(&self) -> bool {
+        pub(crate) fn is_dirty(&self) -> bool {
             false
         }
 
-        pub fn power_off(&self) -> u32 {
+        pub(crate) fn power_off(&self) -> u32 {
             0
         }
 
-        pub fn detach(&self) {}
+        pub(crate) fn detach(&self) {}
 
-        pub fn power_on(&self) {}
+        pub(crate) fn power_on(&self) {}
     }
 
     /// A run begins on this thread.

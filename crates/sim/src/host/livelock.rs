@@ -18,7 +18,7 @@ const PER_FRAME: usize = 64;
 
 /// Counts what each host does at one instant.
 #[derive(Default)]
-pub struct Livelock {
+pub(crate) struct Livelock {
     allowed: usize,
     hosts: Vec<Doing>,
 }
@@ -33,13 +33,13 @@ struct Doing {
 
 impl Livelock {
     /// A counter for so many hosts, whose clients have so many operations in all.
-    pub fn new(hosts: usize, operations: usize) -> Livelock {
+    pub(crate) fn new(hosts: usize, operations: usize) -> Livelock {
         let allowed = UNEXPLAINED + PER_OPERATION * operations;
         Livelock { allowed, hosts: vec![Doing { t_ns: u64::MAX, events: 0, allowed }; hosts] }
     }
 
     /// Counts an event of a host's process, at this time. Returns the count if it exceeds what all causes explain.
-    pub fn is_without_end(&mut self, host: HostId, t_ns: u64, what: &What) -> Option<usize> {
+    pub(crate) fn is_without_end(&mut self, host: HostId, t_ns: u64, what: &What) -> Option<usize> {
         let doing = &mut self.hosts[host.index()];
         if doing.t_ns != t_ns {
             *doing = Doing { t_ns, events: 0, allowed: self.allowed };

@@ -12,12 +12,12 @@ const MOST_DOUBLINGS: u64 = 6;
 
 /// How often a task still lets others go first before it does something; `None`: that is not decided yet.
 #[derive(Debug, Default)]
-pub struct Turn(Option<u32>);
+pub(crate) struct Turn(Option<u32>);
 
 impl Turn {
     /// Whether the task goes to the end of the queue, in which case it has been woken again. Ask before each step that it could
     /// make, and return `Pending` while this is true. `draw` gives a random number, or none where the order is tokio's.
-    pub fn waits(&mut self, draw: impl FnOnce() -> Option<u64>, context: &Context<'_>) -> bool {
+    pub(crate) fn waits(&mut self, draw: impl FnOnce() -> Option<u64>, context: &Context<'_>) -> bool {
         if self.0.is_none() {
             let Some(drawn) = draw() else { return false };
             self.0 = Some(if drawn.is_multiple_of(ONE_IN) { 1 << (drawn / ONE_IN % MOST_DOUBLINGS) } else { 0 });

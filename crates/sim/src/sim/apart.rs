@@ -167,7 +167,7 @@ impl Machines for Hosts<'_> {
 }
 
 /// Runs these hosts tick by tick until the course of the run is over.
-pub fn run<W: Workload>(
+pub(crate) fn run<W: Workload>(
     world: &World,
     hosts: &[Host],
     workload: &Rc<W>,

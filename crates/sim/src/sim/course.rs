@@ -14,7 +14,7 @@ use std::time::Duration;
 const LOOK: Duration = Duration::from_millis(20);
 
 /// The course of a run.
-pub struct Course<W> {
+pub(crate) struct Course<W> {
     pub fabric: Arc<Fabric>,
     pub injector: Injector,
     workload: Rc<W>,
@@ -28,14 +28,14 @@ pub struct Course<W> {
 }
 
 impl<W: Workload> Course<W> {
-    pub fn new(world: &World, fabric: Arc<Fabric>, hosts: Vec<Host>, workload: Rc<W>) -> Course<W> {
+    pub(crate) fn new(world: &World, fabric: Arc<Fabric>, hosts: Vec<Host>, workload: Rc<W>) -> Course<W> {
         let injector = Injector::new(world, fabric.clone(), hosts);
         let quiet_from = Duration::from_nanos(world.quiet_from_ns());
         Course { fabric, injector, workload, quiet_from, looked: Duration::ZERO, wanted: None, ended: Duration::MAX }
     }
 
     /// What happens at an instant before the hosts go on. Returns whether the run is over.
-    pub fn begin_instant(&mut self, machines: &mut impl Machines, now: Duration) -> bool {
+    pub(crate) fn begin_instant(&mut self, machines: &mut impl Machines, now: Duration) -> bool {
         let now_ns = now.as_nanos() as u64;
         self.fabric.begin_instant(now_ns);
         self.wanted = self.workload.begin_instant(now, &self.fabric);
@@ -51,7 +51,7 @@ impl<W: Workload> Course<W> {
     }
 
     /// When something happens next that no host does.
-    pub fn next(&self, now: Duration) -> Duration {
+    pub(crate) fn next(&self, now: Duration) -> Duration {
         let quiet = if now < self.quiet_from { self.quiet_from } else { self.looked + LOOK };
         let others = [self.wanted, self.injector.next(now), self.fabric.next_departure()];
         others.into_iter().flatten().fold(quiet, Duration::min).max(now + Duration::from_millis(1))

@@ -25,7 +25,7 @@ use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep_until};
 
 /// All hosts but the world.
-pub struct Seats<W> {
+pub(crate) struct Seats<W> {
     seats: Vec<Seat>,
     workload: Rc<W>,
 }
@@ -106,7 +106,7 @@ impl<W: Workload> Machines for Seats<W> {
 const SPAN: Duration = Duration::from_millis(100);
 
 /// Runs these hosts until the course of the run is over.
-pub fn run<W: Workload + 'static>(
+pub(crate) fn run<W: Workload + 'static>(
     world: &World,
     hosts: Vec<Host>,
     workload: &Rc<W>,

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Walks along the timeline and applies it.
-pub struct Injector {
+pub(crate) struct Injector {
     names: Vec<String>,
     /// The edges that are to come, the last one first.
     edges: Vec<Edge>,
@@ -37,7 +37,7 @@ pub struct Injector {
 
 impl Injector {
     /// Starts at the timeline's beginning.
-    pub fn new(world: &World, fabric: Arc<Fabric>, hosts: Vec<Host>) -> Injector {
+    pub(crate) fn new(world: &World, fabric: Arc<Fabric>, hosts: Vec<Host>) -> Injector {
         let Timeline { mut edges } = world.timeline();
         edges.reverse();
         Injector {
@@ -54,7 +54,7 @@ impl Injector {
     }
 
     /// Applies every edge that is due at `now`.
-    pub fn apply_due(&mut self, machines: &mut impl Machines, now: Duration) {
+    pub(crate) fn apply_due(&mut self, machines: &mut impl Machines, now: Duration) {
         for host in &self.hosts {
             let took = host.end_step();
             if !took.is_zero() {
@@ -85,7 +85,7 @@ impl Injector {
     }
 
     /// When something changes next, without anything else that happens before.
-    pub fn next(&self, now: Duration) -> Option<Duration> {
+    pub(crate) fn next(&self, now: Duration) -> Option<Duration> {
         let edge = self.edges.last().map(|edge| Duration::from_nanos(edge.t_ns));
         let restart = self.panicked.values().min().copied();
         [edge, restart, self.watch.next(&self.fabric, now)].into_iter().flatten().min()
@@ -108,7 +108,7 @@ impl Injector {
     }
 
     /// The schedule as it was carried out. Events of faults in the trace name them by their places in it.
-    pub fn acted(&self, trace: &mut Trace) -> Schedule {
+    pub(crate) fn acted(&self, trace: &mut Trace) -> Schedule {
         if !self.is_aimed {
             return self.fabric.with_active(|active| active.schedule().clone());
         }
@@ -122,7 +122,7 @@ impl Injector {
     }
 
     /// All panics of the run, including those of its last step.
-    pub fn into_panics(self) -> Vec<Panic> {
+    pub(crate) fn into_panics(self) -> Vec<Panic> {
         self.panics.into_iter().chain(self.fabric.processes().take_panics()).collect()
     }
 

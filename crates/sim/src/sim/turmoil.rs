@@ -31,7 +31,7 @@ const PORT: u16 = 7000;
 const SOCKET_CAPACITY: usize = 1 << 24;
 
 /// Runs these hosts tick by tick until the course of the run is over.
-pub fn run<W: Workload>(
+pub(crate) fn run<W: Workload>(
     world: &World,
     hosts: &[Host],
     workload: &Rc<W>,

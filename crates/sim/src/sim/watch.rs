@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The aimed faults that have not begun.
-pub struct Watch {
+pub(crate) struct Watch {
     topology: Topology,
     duration_ms: u64,
     waiting: Vec<Waiting>,
@@ -38,7 +38,7 @@ struct Waiting {
 
 impl Watch {
     /// Watches for the aimed faults of a schedule.
-    pub fn new(schedule: &Schedule, topology: &Topology, duration_ms: u64) -> Watch {
+    pub(crate) fn new(schedule: &Schedule, topology: &Topology, duration_ms: u64) -> Watch {
         let aimed = (0u32..).zip(&schedule.faults);
         let aimed =
             aimed.filter_map(|(fault, spec)| Some(Waiting { fault, spec: spec.clone(), aim: spec.when?, due: None }));
@@ -58,7 +58,7 @@ impl Watch {
 
     /// When to look for moments again. What has happened by now may be one: its fault begins a millisecond later, since at this
     /// instant it would begin after what the hosts did, and in a repetition before.
-    pub fn next(&self, fabric: &Fabric, now: Duration) -> Option<Duration> {
+    pub(crate) fn next(&self, fabric: &Fabric, now: Duration) -> Option<Duration> {
         if !self.is_open(now) {
             return None;
         }
@@ -75,7 +75,7 @@ impl Watch {
     }
 
     /// The faults that begin now, between two steps.
-    pub fn begun(&mut self, fabric: &Fabric, hosts: &[Host], now: Duration) -> Vec<(u32, Fault)> {
+    pub(crate) fn begun(&mut self, fabric: &Fabric, hosts: &[Host], now: Duration) -> Vec<(u32, Fault)> {
         if !self.is_open(now) {
             return Vec::new();
         }

@@ -106,27 +106,27 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(text: &'a [u8]) -> Reader<'a> {
+    pub(crate) fn new(text: &'a [u8]) -> Reader<'a> {
         Reader { text, at: 0, is_json: false, line: 1 }
     }
 
-    pub fn json(text: &'a [u8]) -> Reader<'a> {
+    pub(crate) fn json(text: &'a [u8]) -> Reader<'a> {
         Reader { is_json: true, ..Reader::new(text) }
     }
 
     /// Skips white space and comments; returns whether a value follows.
-    pub fn has_more(&mut self) -> Result<bool, FormatError> {
+    pub(crate) fn has_more(&mut self) -> Result<bool, FormatError> {
         self.blank(0)?;
         Ok(self.at < self.text.len())
     }
 
     /// What has not been read yet.
-    pub fn rest(&self) -> &'a [u8] {
+    pub(crate) fn rest(&self) -> &'a [u8] {
         &self.text[self.at..]
     }
 
     /// Steps into a map, past a record's tag. Returns whether there was one; if not, nothing is read.
-    pub fn enter_map(&mut self) -> Result<bool, FormatError> {
+    pub(crate) fn enter_map(&mut self) -> Result<bool, FormatError> {
         self.blank(0)?;
         let (at, line) = (self.at, self.line);
         if self.text.get(self.at) == Some(&b'#') {
@@ -144,7 +144,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next key of the map entered, if it is a keyword or a text; an empty name for any other. `None` at its end.
-    pub fn key(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
+    pub(crate) fn key(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
         self.blank(0)?;
         if self.text.get(self.at) == Some(&b'}') {
             self.at += 1;
@@ -154,7 +154,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next value, if it is a keyword or a text. It is read in any case.
-    pub fn name(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
+    pub(crate) fn name(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
         self.blank(0)?;
         // Nearly all are plain, and need no copy.
         if let (Some(b':'), false) = (self.text.get(self.at), self.is_json) {
@@ -176,13 +176,13 @@ impl<'a> Reader<'a> {
     }
 
     /// The next value; `None` at the end of the text.
-    pub fn next(&mut self) -> Result<Option<Edn>, FormatError> {
+    pub(crate) fn next(&mut self) -> Result<Option<Edn>, FormatError> {
         self.blank(0)?;
         if self.at == self.text.len() { Ok(None) } else { self.value(0).map(Some) }
     }
 
     /// Calls `take` at the beginning of each value of a history, whose values come one after another or all in one vector.
-    pub fn each(
+    pub(crate) fn each(
         &mut self,
         mut take: impl FnMut(&mut Reader<'a>) -> Result<(), FormatError>,
     ) -> Result<(), FormatError> {
@@ -202,7 +202,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Steps into a vector or list. Returns whether there was one.
-    pub fn enter(&mut self) -> Result<bool, FormatError> {
+    pub(crate) fn enter(&mut self) -> Result<bool, FormatError> {
         self.blank(0)?;
         let enters = matches!(self.text.get(self.at), Some(b'[' | b'('));
         self.at += usize::from(enters);
@@ -210,7 +210,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next value, which must be there.
-    pub fn need(&mut self) -> Result<Edn, FormatError> {
+    pub(crate) fn need(&mut self) -> Result<Edn, FormatError> {
         self.value(0)
     }
 

@@ -35,7 +35,7 @@ pub(super) enum Shape {
 
 impl Shape {
     /// Tells them apart by the fields of the first object; `None` if it has none of theirs.
-    pub fn of(text: &[u8]) -> Option<Shape> {
+    pub(crate) fn of(text: &[u8]) -> Option<Shape> {
         let mut reader = Reader::json(text);
         if let (Ok(_), Ok(true)) = (reader.enter(), reader.enter_map()) {
             let mut shape = None;

@@ -59,7 +59,7 @@ pub(super) struct Order {
 
 impl Order {
     /// Looks at the next event.
-    pub fn next(&mut self, line: usize, kind: Kind, place: &Place) {
+    pub(crate) fn next(&mut self, line: usize, kind: Kind, place: &Place) {
         match (place.index, self.last) {
             (Some(index), last) if last.is_none_or(|last| last < index) => self.last = Some(index),
             (index, last) => {
@@ -86,12 +86,12 @@ impl Order {
     }
 
     /// Whether the index puts events in another order than the text.
-    pub fn is_shuffled(&self) -> bool {
+    pub(crate) fn is_shuffled(&self) -> bool {
         self.turned.is_some()
     }
 
     /// What speaks against the order of the text, unless an index confirms it.
-    pub fn doubt(self) -> Option<FormatError> {
+    pub(crate) fn doubt(self) -> Option<FormatError> {
         self.doubt.filter(|_| self.uncounted.is_some())
     }
 }

@@ -29,7 +29,7 @@ pub(super) struct Others {
 impl Others {
     /// Why the line at the beginning of `rest`, the one at `at`, may be an event in a form of its own, if it may. `is_event` knows
     /// the events in the log's form, `is_name` the names of operations.
-    pub fn suspicion(
+    pub(crate) fn suspicion(
         &mut self,
         at: usize,
         rest: &[u8],

@@ -116,7 +116,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// Reads `invoke`, `ok`, `fail` or `info`.
-    pub fn parse(text: &str) -> Option<Kind> {
+    pub(crate) fn parse(text: &str) -> Option<Kind> {
         match text.strip_prefix(':').unwrap_or(text) {
             "invoke" => Some(Kind::Invoke),
             "ok" => Some(Kind::Ok),
@@ -141,7 +141,7 @@ pub(super) struct Event<'a> {
 }
 
 impl Event<'_> {
-    pub fn is_nemesis(&self) -> bool {
+    pub(crate) fn is_nemesis(&self) -> bool {
         self.process.keyword() == Some("nemesis")
     }
 
@@ -180,12 +180,12 @@ pub(super) struct Pairing {
 
 impl Pairing {
     /// For the events of a text; see [`RawHistory::is_one_line`].
-    pub fn of_text(is_one_line: bool) -> Pairing {
+    pub(crate) fn of_text(is_one_line: bool) -> Pairing {
         Pairing { history: RawHistory { is_one_line, ..RawHistory::default() }, ..Pairing::default() }
     }
 
     /// Takes the next event.
-    pub fn event(&mut self, event: Event<'_>) -> Result<(), FormatError> {
+    pub(crate) fn event(&mut self, event: Event<'_>) -> Result<(), FormatError> {
         let (is_nemesis, unit) = (event.is_nemesis(), self.history.unit());
         let Event { line, process, kind, f, key, value, time_ns } = event.understood();
         let wrong = |reason: String| Err(FormatError::new(line, reason));
@@ -267,12 +267,12 @@ impl Pairing {
     }
 
     /// Whether some event so far was one of this name.
-    pub fn knows(&self, f: &str) -> bool {
+    pub(crate) fn knows(&self, f: &str) -> bool {
         ASKING.contains(&f) || GIVING.contains(&f) || self.names.iter().any(|known| **known == *f)
     }
 
     /// All operations; those still under way have unknown outcomes.
-    pub fn finish(mut self) -> Result<RawHistory, FormatError> {
+    pub(crate) fn finish(mut self) -> Result<RawHistory, FormatError> {
         if let Some(error) = self.history.operations.iter().find_map(RawOperation::unsupported) {
             return Err(error);
         }

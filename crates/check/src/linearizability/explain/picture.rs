@@ -94,13 +94,13 @@ const MARKS: usize = 12;
 
 impl Picture {
     /// The operations of a witness, by invocation.
-    pub fn of_witness(columns: &Columns, witness: &Witness, extent: Extent) -> Picture {
+    pub(crate) fn of_witness(columns: &Columns, witness: &Witness, extent: Extent) -> Picture {
         let shown: Vec<(u32, Option<u64>)> = shown(columns, witness, extent).into_iter().map(|id| (id, None)).collect();
         Picture::new(columns, &witness.operations, &shown, " of the argument")
     }
 
     /// Operations in an order that explains them, each with the instant at which it took effect.
-    pub fn of_order(columns: &Columns, order: &[Placed], extent: Extent) -> Picture {
+    pub(crate) fn of_order(columns: &Columns, order: &[Placed], extent: Extent) -> Picture {
         let most = if extent == Extent::All { order.len() } else { Extent::MOST };
         let all: Vec<u32> = order.iter().map(|placed| placed.id).collect();
         let shown: Vec<(u32, Option<u64>)> =
@@ -167,7 +167,7 @@ impl Picture {
     }
 
     /// Draws it for a terminal of `width` columns, in ASCII unless `unicode`. Ends with a line break.
-    pub fn text(&self, width: usize, unicode: bool) -> String {
+    pub(crate) fn text(&self, width: usize, unicode: bool) -> String {
         let [open, line, close, fading, point, mark, below] = if unicode {
             ['├', '─', '┤', '┄', '●', '▼', '┊']
         } else {

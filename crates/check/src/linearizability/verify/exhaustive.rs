@@ -13,7 +13,7 @@ const MOST: usize = 5_000;
 
 /// Whether some order explains `rows`, operations of one key; `None` if that takes more than `limit`, counted in
 /// situations examined times operations.
-pub fn orderable(rows: &[Row], labels: &Labels, limit: u64) -> Option<bool> {
+pub(crate) fn orderable(rows: &[Row], labels: &Labels, limit: u64) -> Option<bool> {
     let mut attempt = Attempt { rows, left: limit, dead: BTreeSet::new() };
     // Texts matter to appends only, and are copied at every step.
     let appends = rows.iter().any(|row| matches!(row.call, Call::Append(_)));

@@ -72,7 +72,7 @@ pub(super) struct Observed<'a> {
 }
 
 impl Observed<'_> {
-    pub fn check(&self, budget: Budget) -> Finding {
+    pub(crate) fn check(&self, budget: Budget) -> Finding {
         if self.said.dequeues.is_empty() && self.said.empty.is_empty() {
             return Finding::Undecided("no dequeue was answered, so nothing shows what the queue did".to_owned());
         }
@@ -247,7 +247,7 @@ impl Observed<'_> {
         Some(format!("a queue that {promise} (Jepsen's total-queue)"))
     }
 
-    pub fn search(&self, budget: Budget) -> Finding {
+    pub(crate) fn search(&self, budget: Budget) -> Finding {
         if !self.said.drains.is_empty() {
             return Finding::Undecided("a drain of unknown outcome may have taken anything".to_owned());
         }

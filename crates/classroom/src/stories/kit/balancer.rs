@@ -16,7 +16,7 @@ const OF_POINT: u64 = 2;
 
 /// A way to pick a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Policy {
+pub(crate) enum Policy {
     /// One after the other.
     RoundRobin,
     /// The one that the balancer waits for fewest answers of; of several, one after the other.
@@ -30,7 +30,7 @@ pub enum Policy {
 impl Policy {
     /// The server for a client by its address alone; `None` for a policy that does not go by it. `open` must not be
     /// empty.
-    pub fn by_address(self, client: u32, open: &[usize]) -> Option<usize> {
+    pub(crate) fn by_address(self, client: u32, open: &[usize]) -> Option<usize> {
         let address = rng::hash(OF_ADDRESS, &[u64::from(client)]);
         match self {
             Policy::RoundRobin | Policy::LeastConnections => None,
@@ -47,18 +47,18 @@ impl Policy {
 }
 
 /// The host name of the server with this index.
-pub fn server_name(index: usize) -> String {
+pub(crate) fn server_name(index: usize) -> String {
     format!("server-{}", index + 1)
 }
 
 /// The host name of the balancer with this index.
-pub fn balancer_name(index: usize) -> String {
+pub(crate) fn balancer_name(index: usize) -> String {
     format!("balancer-{}", index + 1)
 }
 
 /// A periodic request that decides whether a server is used.
 #[derive(Clone, Copy)]
-pub struct HealthCheck {
+pub(crate) struct HealthCheck {
     pub path: &'static str,
     /// The time between two checks, which is also their timeout.
     pub interval_s: f64,
@@ -67,7 +67,7 @@ pub struct HealthCheck {
 }
 
 /// A balancer's or a client's view of the servers that it chooses from.
-pub struct Picker {
+pub(crate) struct Picker {
     policy: Policy,
     /// The server whose turn it is.
     next: Cell<usize>,
@@ -77,23 +77,23 @@ pub struct Picker {
 
 impl Picker {
     /// A picker whose first turn is that of the server `first`.
-    pub fn new(policy: Policy, servers: usize, first: usize) -> Picker {
+    pub(crate) fn new(policy: Policy, servers: usize, first: usize) -> Picker {
         let (in_flight, excluded_until_ns) = (vec![Cell::new(0); servers], vec![Cell::new(0); servers]);
         Picker { policy, next: Cell::new(first), in_flight, excluded_until_ns }
     }
 
     /// The servers that are not excluded now.
-    pub fn available(&self, host: &Host) -> Vec<usize> {
+    pub(crate) fn available(&self, host: &Host) -> Vec<usize> {
         (0..self.in_flight.len()).filter(|server| self.excluded_until_ns[*server].get() <= host.now_ns()).collect()
     }
 
-    pub fn exclude(&self, server: usize, until_ns: u64) {
+    pub(crate) fn exclude(&self, server: usize, until_ns: u64) {
         self.excluded_until_ns[server].set(until_ns);
     }
 
     /// Picks one of `open` for a client; the request is in flight until [`Picker::done`]. If `open` is empty, a policy
     /// that does not hash picks the server whose turn it is.
-    pub fn pick(&self, client: u32, open: &[usize]) -> usize {
+    pub(crate) fn pick(&self, client: u32, open: &[usize]) -> usize {
         let load =
             |server: &usize| if self.policy == Policy::LeastConnections { self.in_flight[*server].get() } else { 0 };
         let picked = self.policy.by_address(client, open).or_else(|| self.in_turn(open).min_by_key(load));
@@ -101,12 +101,12 @@ impl Picker {
     }
 
     /// The server whose turn it is, regardless of policy and exclusions.
-    pub fn next(&self) -> usize {
+    pub(crate) fn next(&self) -> usize {
         self.start(self.next.get())
     }
 
     /// Draws two of `open`, and picks the one with fewer requests in flight (the power of two choices).
-    pub fn pick_of_two(&self, host: &Host, open: &[usize]) -> usize {
+    pub(crate) fn pick_of_two(&self, host: &Host, open: &[usize]) -> usize {
         if open.len() < 2 {
             return self.pick(0, open);
         }
@@ -128,12 +128,12 @@ impl Picker {
     }
 
     /// Records that a request to a server was answered or abandoned.
-    pub fn done(&self, server: usize) {
+    pub(crate) fn done(&self, server: usize) {
         self.in_flight[server].update(|requests| requests - 1);
     }
 
     /// Checks every server until the run ends, each from a random instant of the first interval on.
-    pub fn start_checks(self: &Rc<Self>, host: &Host, check: HealthCheck) {
+    pub(crate) fn start_checks(self: &Rc<Self>, host: &Host, check: HealthCheck) {
         for server in 0..self.in_flight.len() {
             host.spawn(self.clone().check(host.clone(), server, check));
         }

@@ -10,7 +10,7 @@ mod queue;
 mod requests;
 mod scene;
 
-pub use balancer::{HealthCheck, Picker, Policy, balancer_name, server_name};
-pub use queue::Queue;
-pub use requests::Requests;
-pub use scene::Scene;
+pub(crate) use balancer::{HealthCheck, Picker, Policy, balancer_name, server_name};
+pub(crate) use queue::Queue;
+pub(crate) use requests::Requests;
+pub(crate) use scene::Scene;

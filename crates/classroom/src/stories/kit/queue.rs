@@ -8,26 +8,26 @@ use std::cell::Cell;
 
 /// When the processor has done what it has taken on.
 #[derive(Default)]
-pub struct Queue {
+pub(crate) struct Queue {
     free_ns: Cell<u64>,
     is_line: bool,
 }
 
 impl Queue {
     /// A line that bytes go onto, in place of a processor.
-    pub fn line() -> Queue {
+    pub(crate) fn line() -> Queue {
         Queue { is_line: true, ..Queue::default() }
     }
 
     /// Adds work to the end of the queue, and returns when it will be done, in nanoseconds since the start.
-    pub fn book(&self, host: &Host, work_ns: u64) -> u64 {
+    pub(crate) fn book(&self, host: &Host, work_ns: u64) -> u64 {
         self.free_ns.update(|free_ns| free_ns.max(host.now_ns()) + work_ns);
         self.free_ns.get()
     }
 
     /// Waits for a turn and works; how long both took. The work is booked at once, and done even if nobody waits for it any
     /// more.
-    pub async fn work(&self, host: &Host, work_ns: u64) -> u64 {
+    pub(crate) async fn work(&self, host: &Host, work_ns: u64) -> u64 {
         let now_ns = host.now_ns();
         let until_ns = self.book(host, work_ns);
         if let Some(ticket) = life::ticket() {

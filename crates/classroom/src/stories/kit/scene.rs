@@ -14,7 +14,7 @@ use std::rc::Rc;
 /// A run of a lesson with the parameters `P`. The lesson implements its hosts as methods of this type.
 ///
 /// It records events in a log `L`, and a `D` for each request. Neither is part of the simulated system.
-pub struct Scene<P, L = (), D = ()> {
+pub(crate) struct Scene<P, L = (), D = ()> {
     /// The parameters.
     pub p: P,
     pub variant: &'static str,
@@ -26,7 +26,7 @@ pub struct Scene<P, L = (), D = ()> {
 
 impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Scene<P, L, D> {
     /// Prepares a run without hosts. `latency_ms` is one way, between any two hosts.
-    pub fn deploy(p: &P, setup: &Setup, tick_ms: u64, duration_s: f64, latency_ms: u64) -> Deployment<Self> {
+    pub(crate) fn deploy(p: &P, setup: &Setup, tick_ms: u64, duration_s: f64, latency_ms: u64) -> Deployment<Self> {
         let Setup { variant, seed, load, faults } = setup.clone();
         let requests =
             RefCell::new(load.iter().map(|arrival| Request { kind: arrival.kind, ..Request::default() }).collect());
@@ -35,28 +35,28 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Scen
     }
 
     /// The lesson's log. The guard must not be held across an `await` or another call of this method.
-    pub fn log(&self) -> RefMut<'_, L> {
+    pub(crate) fn log(&self) -> RefMut<'_, L> {
         self.log.borrow_mut()
     }
 
     /// The lesson's record for the request with this index in the load. The guard must not be held across an `await`.
-    pub fn detail(&self, number: usize) -> RefMut<'_, D> {
+    pub(crate) fn detail(&self, number: usize) -> RefMut<'_, D> {
         RefMut::map(self.requests.borrow_mut(), |requests| &mut requests[number].detail)
     }
 
     /// A copy of the request log.
-    pub fn requests(&self) -> Requests<D> {
+    pub(crate) fn requests(&self) -> Requests<D> {
         Requests(self.requests.borrow().clone())
     }
 
     /// Offers the load in an open loop: each request starts in its own task when it is due, and is traced and logged.
     /// `request` gets its index in the load and returns whether it was served. Never returns.
-    pub async fn offer(self: Rc<Self>, host: Host, request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static) {
+    pub(crate) async fn offer(self: Rc<Self>, host: Host, request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static) {
         self.offer_kinds(host, |_| true, request).await;
     }
 
     /// Starts a task for each arrival when it is due, without tracing or logging it. Never returns.
-    pub async fn spawn_each<F: Future<Output = ()> + 'static>(&self, host: &Host, task: impl Fn(Arrival) -> F) {
+    pub(crate) async fn spawn_each<F: Future<Output = ()> + 'static>(&self, host: &Host, task: impl Fn(Arrival) -> F) {
         for arrival in &self.load {
             sleep_until(host, arrival.at_us * 1000).await;
             host.spawn(task(*arrival));
@@ -65,7 +65,7 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Scen
     }
 
     /// Like [`Scene::offer`], for the requests of some kinds only.
-    pub async fn offer_kinds(
+    pub(crate) async fn offer_kinds(
         self: Rc<Self>,
         host: Host,
         is_own: impl Fn(u32) -> bool,
@@ -87,14 +87,14 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Scen
 }
 
 /// A scene and the hosts that run it.
-pub struct Deployment<S> {
+pub(crate) struct Deployment<S> {
     pub scene: Rc<S>,
     world: World,
 }
 
 impl<S: 'static> Deployment<S> {
     /// Adds a host. `process` is called whenever the host starts.
-    pub fn host<F: Future<Output = ()> + 'static>(
+    pub(crate) fn host<F: Future<Output = ()> + 'static>(
         self,
         name: &str,
         process: impl Fn(Rc<S>, Host) -> F + 'static,
@@ -104,7 +104,7 @@ impl<S: 'static> Deployment<S> {
     }
 
     /// Adds `count` hosts; `name` and `process` get the index of each.
-    pub fn hosts<F: Future<Output = ()> + 'static>(
+    pub(crate) fn hosts<F: Future<Output = ()> + 'static>(
         self,
         count: usize,
         name: impl Fn(usize) -> String,
@@ -117,7 +117,7 @@ impl<S: 'static> Deployment<S> {
     }
 
     /// Runs the simulation, then evaluates what the scene recorded. Fails as [`World::run`] does.
-    pub fn run(
+    pub(crate) fn run(
         self,
         measure: fn(&S) -> Vec<Measurement>,
         evidence: fn(&S) -> Vec<Table>,

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A stream in packets.
-pub struct Packets {
+pub(crate) struct Packets {
     stream: Stream,
     packet: usize,
     waiting: Vec<u8>,
@@ -18,7 +18,7 @@ pub struct Packets {
 
 impl Packets {
     /// The stream in packets of this length at most; `sent` is told of each.
-    pub fn new(stream: Stream, packet: u16, sent: Sent) -> Packets {
+    pub(crate) fn new(stream: Stream, packet: u16, sent: Sent) -> Packets {
         Packets { stream, packet: usize::from(packet), waiting: Vec::new(), sent }
     }
 

@@ -55,7 +55,7 @@ fn name(protocol: Protocol) -> Vec<u8> {
 }
 
 /// Serves resources for ever.
-pub async fn serve<F>(host: Host, site: Site, ready: impl Fn(String) -> F + Clone + 'static)
+pub(crate) async fn serve<F>(host: Host, site: Site, ready: impl Fn(String) -> F + Clone + 'static)
 where
     F: Future<Output = ()> + 'static,
 {
@@ -115,14 +115,14 @@ async fn length(response: Response<Incoming>) -> io::Result<usize> {
 }
 
 /// A connection of HTTP/1.1.
-pub struct One(http1::SendRequest<Empty<Bytes>>);
+pub(crate) struct One(http1::SendRequest<Empty<Bytes>>);
 
 impl One {
     /// Connects.
     ///
     /// # Errors
     /// If the server cannot be reached.
-    pub async fn open(host: &Host, server: &str, site: &Site) -> io::Result<One> {
+    pub(crate) async fn open(host: &Host, server: &str, site: &Site) -> io::Result<One> {
         let stream = connect(host, server, site).await?;
         let (requests, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
         host.spawn(async move {
@@ -136,7 +136,7 @@ impl One {
     ///
     /// # Errors
     /// If the connection ends first.
-    pub async fn get(&mut self, path: &str) -> io::Result<usize> {
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<usize> {
         self.0.ready().await.map_err(io::Error::other)?;
         let request = Request::get(path).header("host", tls::NAME).body(Empty::new()).map_err(io::Error::other)?;
         length(self.0.send_request(request).await.map_err(io::Error::other)?).await
@@ -145,14 +145,14 @@ impl One {
 
 /// A share of a connection of HTTP/2.
 #[derive(Clone)]
-pub struct Two(http2::SendRequest<Empty<Bytes>>);
+pub(crate) struct Two(http2::SendRequest<Empty<Bytes>>);
 
 impl Two {
     /// Connects.
     ///
     /// # Errors
     /// If the server cannot be reached.
-    pub async fn open(host: &Host, server: &str, site: &Site) -> io::Result<Two> {
+    pub(crate) async fn open(host: &Host, server: &str, site: &Site) -> io::Result<Two> {
         let stream = connect(host, server, site).await?;
         let mut builder = http2::Builder::new(HostExecutor(host.clone()));
         builder.initial_stream_window_size(WINDOW).initial_connection_window_size(WINDOW);
@@ -168,7 +168,7 @@ impl Two {
     ///
     /// # Errors
     /// If the connection ends first.
-    pub async fn get(&mut self, path: &str) -> io::Result<usize> {
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<usize> {
         self.0.ready().await.map_err(io::Error::other)?;
         let uri = format!("https://{}{path}", tls::NAME);
         let request = Request::get(uri).body(Empty::new()).map_err(io::Error::other)?;

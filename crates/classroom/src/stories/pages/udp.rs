@@ -12,7 +12,7 @@ use std::io;
 const NAME: &[u8] = b"h3";
 
 /// Serves resources for ever.
-pub async fn serve<F>(host: Host, site: Site, ready: impl Fn(String) -> F + Clone + 'static)
+pub(crate) async fn serve<F>(host: Host, site: Site, ready: impl Fn(String) -> F + Clone + 'static)
 where
     F: Future<Output = ()> + 'static,
 {
@@ -57,14 +57,14 @@ where
 
 /// A share of a connection of HTTP/3.
 #[derive(Clone)]
-pub struct Three(h3::client::SendRequest<quic::Connection, Bytes>);
+pub(crate) struct Three(h3::client::SendRequest<quic::Connection, Bytes>);
 
 impl Three {
     /// Connects.
     ///
     /// # Errors
     /// If the server cannot be reached.
-    pub async fn open(host: &Host, server: &str, site: &Site) -> io::Result<Three> {
+    pub(crate) async fn open(host: &Host, server: &str, site: &Site) -> io::Result<Three> {
         let to = host.fabric().host(server).ok_or(io::ErrorKind::NotFound)?;
         let connection = quic::connect(host, to, NAME, site.packet).await?;
         let (mut driver, requests) =
@@ -80,7 +80,7 @@ impl Three {
     ///
     /// # Errors
     /// If the connection ends first.
-    pub async fn get(&mut self, path: &str) -> io::Result<usize> {
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<usize> {
         let uri = format!("https://{}{path}", tls::NAME);
         let request = Request::get(uri).body(()).map_err(io::Error::other)?;
         let mut stream = self.0.send_request(request).await.map_err(io::Error::other)?;

@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 
 /// One end's socket, with all connections that begin or end there. Lives until its process ends.
 #[derive(Clone)]
-pub struct Endpoint(Rc<Shared>);
+pub(crate) struct Endpoint(Rc<Shared>);
 
 struct Shared {
     socket: Socket,
@@ -122,7 +122,7 @@ impl Endpoint {
     }
 
     /// The next connection from elsewhere. Its handshake is not over yet.
-    pub async fn accept(&self) -> Connection {
+    pub(crate) async fn accept(&self) -> Connection {
         let line = poll_fn(|context| {
             let mut state = self.0.state.borrow_mut();
             if let Some(line) = state.arrived.pop_front() {
@@ -269,7 +269,7 @@ impl Line {
 
 /// One end of a connection; clones are the same one.
 #[derive(Clone)]
-pub struct Connection {
+pub(crate) struct Connection {
     shared: Rc<Shared>,
     line: Rc<RefCell<Line>>,
 }
@@ -279,7 +279,7 @@ impl Connection {
     ///
     /// # Errors
     /// If it fails.
-    pub async fn established(&self) -> Result<(), ConnectionError> {
+    pub(crate) async fn established(&self) -> Result<(), ConnectionError> {
         poll_fn(|context| {
             let is_established = self.line.borrow().is_established;
             self.poll(context, Wait::Established, |_| is_established.then_some(()))

@@ -22,10 +22,10 @@ use std::sync::Arc;
 const VERSION: u32 = 1;
 
 /// The client's half of TLS.
-pub struct Client(pub Arc<rustls::ClientConfig>);
+pub(crate) struct Client(pub Arc<rustls::ClientConfig>);
 
 /// The server's half of TLS.
-pub struct Server(pub Arc<rustls::ServerConfig>);
+pub(crate) struct Server(pub Arc<rustls::ServerConfig>);
 
 /// A suite of a provider that has keys for QUIC.
 fn suite(provider: &rustls::crypto::CryptoProvider) -> Suite {
@@ -250,7 +250,7 @@ impl crypto::PacketKey for Packets {
 }
 
 /// Makes the tokens with which an endpoint that has forgotten a connection can reset it.
-pub struct ResetKey(pub [u8; 32]);
+pub(crate) struct ResetKey(pub [u8; 32]);
 
 impl HmacKey for ResetKey {
     fn sign(&self, data: &[u8], signature: &mut [u8]) {
@@ -276,7 +276,7 @@ impl ResetKey {
 }
 
 /// A server here gives out no tokens, and knows none.
-pub struct NoTokens;
+pub(crate) struct NoTokens;
 
 impl HandshakeTokenKey for NoTokens {
     fn aead_from_hkdf(&self, _: &[u8]) -> Box<dyn AeadKey> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 /// The half of a stream that is written.
-pub struct Writing<B: Buf> {
+pub(crate) struct Writing<B: Buf> {
     connection: Connection,
     id: StreamId,
     /// What the stream has not taken yet.
@@ -17,14 +17,14 @@ pub struct Writing<B: Buf> {
 }
 
 /// The half of a stream that is read.
-pub struct Reading {
+pub(crate) struct Reading {
     connection: Connection,
     id: StreamId,
     has_ended: bool,
 }
 
 /// A stream in both directions.
-pub struct Both<B: Buf> {
+pub(crate) struct Both<B: Buf> {
     writing: Writing<B>,
     reading: Reading,
 }

@@ -30,7 +30,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 
 /// The name that the certificate is for.
-pub const NAME: &str = "shop.example";
+pub(crate) const NAME: &str = "shop.example";
 /// When every run begins, in seconds since 1970: within the certificate's validity, and the same for all.
 const BEGIN: Duration = Duration::from_secs(1_700_000_000);
 /// How long a ticket may be used, in seconds: the most that TLS 1.3 allows (RFC 8446, section 4.6.1).
@@ -90,14 +90,14 @@ static CERTIFIED: LazyLock<(CertificateDer<'static>, PrivateKey)> = LazyLock::ne
 
 /// Seals and opens session tickets with one key. Servers that share it resume each other's sessions.
 #[derive(Debug)]
-pub struct Tickets {
+pub(crate) struct Tickets {
     key: [u8; 16],
     issued: AtomicU64,
 }
 
 impl Tickets {
     /// Tickets under the key of this number.
-    pub fn new(key: u128) -> Arc<Tickets> {
+    pub(crate) fn new(key: u128) -> Arc<Tickets> {
         Arc::new(Tickets { key: key.to_le_bytes(), issued: AtomicU64::new(0) })
     }
 
@@ -132,7 +132,7 @@ impl ProducesTickets for Tickets {
 ///
 /// # Panics
 /// Never: the provider has a suite of TLS 1.3.
-pub fn server(tickets: Option<Arc<Tickets>>) -> ServerConfig {
+pub(crate) fn server(tickets: Option<Arc<Tickets>>) -> ServerConfig {
     let (certificate, key) = &*CERTIFIED;
     let certified = CertifiedKey::new(vec![certificate.clone()], Arc::new(key.clone()));
     let builder = ServerConfig::builder_with_details(Arc::new(provider()), Arc::new(Clock));
@@ -153,7 +153,7 @@ pub fn server(tickets: Option<Arc<Tickets>>) -> ServerConfig {
 ///
 /// # Panics
 /// As [`server`].
-pub fn client(resumes: bool) -> ClientConfig {
+pub(crate) fn client(resumes: bool) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add(CERTIFIED.0.clone()).expect("a certificate is an anchor");
     let builder = ClientConfig::builder_with_details(Arc::new(provider()), Arc::new(Clock));
@@ -167,7 +167,7 @@ pub fn client(resumes: bool) -> ClientConfig {
 ///
 /// # Panics
 /// Never: it is a DNS name.
-pub fn name() -> ServerName<'static> {
+pub(crate) fn name() -> ServerName<'static> {
     ServerName::try_from(NAME).expect("the name is a DNS name")
 }
 
@@ -176,7 +176,7 @@ pub fn name() -> ServerName<'static> {
 ///
 /// # Errors
 /// If the connection ends first, or the client does not keep to the protocol.
-pub async fn accept<S, F>(
+pub(crate) async fn accept<S, F>(
     stream: &mut S,
     config: Arc<ServerConfig>,
     work: impl FnOnce(bool) -> F,
@@ -210,7 +210,7 @@ where
 ///
 /// # Errors
 /// If the connection has ended.
-pub async fn send<S>(stream: &mut S, connection: &mut ServerConnection, bytes: &[u8]) -> io::Result<()>
+pub(crate) async fn send<S>(stream: &mut S, connection: &mut ServerConnection, bytes: &[u8]) -> io::Result<()>
 where
     S: AsyncWrite + Unpin,
 {
@@ -224,7 +224,7 @@ where
 
 /// What a client's end of a connection has seen of its handshake: the bytes as they are on the wire.
 #[derive(Debug, Default, Clone)]
-pub struct Seen {
+pub(crate) struct Seen {
     /// Bytes that went out.
     pub out: u64,
     /// Bytes that came in.
@@ -240,7 +240,7 @@ const HELLO: usize = 512;
 
 impl Seen {
     /// Whether the server resumed a session, as anybody on the way can see; `None` before its hello is whole.
-    pub fn is_resumed(&self) -> Option<bool> {
+    pub(crate) fn is_resumed(&self) -> Option<bool> {
         let number =
             |at: usize| Some(usize::from(u16::from_be_bytes([*self.hello.get(at)?, *self.hello.get(at + 1)?])));
         // A record's header is 5 bytes, a message's 4; then version (2), random (32), and the session's id with its length.
@@ -264,7 +264,7 @@ impl Seen {
 }
 
 /// A stream of which all that passes is seen.
-pub struct Watched<S> {
+pub(crate) struct Watched<S> {
     stream: S,
     /// What was seen.
     pub seen: Seen,
@@ -272,7 +272,7 @@ pub struct Watched<S> {
 
 impl<S> Watched<S> {
     /// A stream of which nothing was seen yet.
-    pub fn new(stream: S) -> Watched<S> {
+    pub(crate) fn new(stream: S) -> Watched<S> {
         Watched { stream, seen: Seen::default() }
     }
 }

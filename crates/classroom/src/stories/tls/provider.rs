@@ -29,7 +29,7 @@ use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
 /// The provider for both ends.
-pub fn provider() -> CryptoProvider {
+pub(crate) fn provider() -> CryptoProvider {
     CryptoProvider {
         cipher_suites: vec![SupportedCipherSuite::Tls13(&SUITE)],
         kx_groups: vec![&X25519],
@@ -199,7 +199,7 @@ impl SignatureVerificationAlgorithm for Ed25519 {
 
 /// A server's private key.
 #[derive(Debug, Clone)]
-pub struct PrivateKey(pub ed25519_dalek::SigningKey);
+pub(crate) struct PrivateKey(pub ed25519_dalek::SigningKey);
 
 impl SigningKey for PrivateKey {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {

@@ -13,7 +13,7 @@ use rustls::quic::{Algorithm, HeaderProtectionKey, PacketKey, Tag};
 const SAMPLE: usize = 16;
 
 /// Makes keys for AES-128-GCM.
-pub struct Keys;
+pub(crate) struct Keys;
 
 impl Algorithm for Keys {
     fn packet_key(&self, key: AeadKey, iv: Iv) -> Box<dyn PacketKey> {

@@ -15,22 +15,22 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The state machine of a node's latest process.
-pub type Latest<E> = Rc<RefCell<Option<Arc<Mutex<Machine<E>>>>>>;
+pub(crate) type Latest<E> = Rc<RefCell<Option<Arc<Mutex<Machine<E>>>>>>;
 
 /// The nodes of a cluster, by what their latest processes know.
-pub struct Nodes<E: Engine> {
+pub(crate) struct Nodes<E: Engine> {
     latest: BTreeMap<HostId, Latest<E>>,
 }
 
 impl<E: Engine + 'static> Nodes<E> {
     /// The nodes of a deployment, before any process has run.
-    pub fn new(deployment: &Deployment) -> Nodes<E> {
+    pub(crate) fn new(deployment: &Deployment) -> Nodes<E> {
         Nodes { latest: deployment.nodes().map(|node| (node, Latest::default())).collect() }
     }
 
     /// A process that drives what `start` makes of a host's disk, with a tick of this length; its calls wait until the
     /// deadline.
-    pub fn process<D: node::Engine>(
+    pub(crate) fn process<D: node::Engine>(
         &self,
         host: Host,
         (tick, deadline): (Duration, Duration),
@@ -43,7 +43,7 @@ impl<E: Engine + 'static> Nodes<E> {
     }
 
     /// The key-value map of a node at this moment, whether its process runs or not.
-    pub fn values(&self, node: HostId) -> BTreeMap<Key, Value> {
+    pub(crate) fn values(&self, node: HostId) -> BTreeMap<Key, Value> {
         let machine = self.latest[&node].borrow().clone();
         machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone())
     }

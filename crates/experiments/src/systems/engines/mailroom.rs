@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
 /// A message to send.
-pub struct Post {
+pub(crate) struct Post {
     /// Its receiver.
     pub to: HostId,
     /// What it is called.
@@ -27,7 +27,7 @@ pub struct Post {
 }
 
 /// What came.
-pub enum Arrival {
+pub(crate) enum Arrival {
     /// A message.
     Message {
         /// Its sender.
@@ -53,7 +53,7 @@ struct Caller {
 }
 
 /// What a node's tasks have for its engine, and what its engine has for other nodes.
-pub struct Mailroom {
+pub(crate) struct Mailroom {
     host: Host,
     /// How long a call waits for its reply.
     deadline: Duration,
@@ -66,35 +66,35 @@ pub struct Mailroom {
 
 impl Mailroom {
     /// The mailroom of a process on `host`.
-    pub fn new(host: Host, deadline: Duration) -> Rc<Mailroom> {
+    pub(crate) fn new(host: Host, deadline: Duration) -> Rc<Mailroom> {
         let (arrived, callers) = Default::default();
         Rc::new(Mailroom { host, deadline, arrived, callers, wake: Notify::new(), is_closed: Cell::new(false) })
     }
 
     /// Waits for work.
-    pub async fn work(&self) {
+    pub(crate) async fn work(&self) {
         self.wake.notified().await;
     }
 
     /// There is work.
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.wake.notify_one();
     }
 
     /// No message goes in or out any more: the process has failed.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.is_closed.set(true);
         self.arrived.take();
         self.callers.take();
     }
 
     /// Whether the process has failed.
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.is_closed.get()
     }
 
     /// A call of a peer; the reply, once the engine has seen it.
-    pub async fn receive(&self, incoming: Incoming) -> Option<Vec<u8>> {
+    pub(crate) async fn receive(&self, incoming: Incoming) -> Option<Vec<u8>> {
         if self.is_closed() {
             return None;
         }
@@ -106,7 +106,7 @@ impl Mailroom {
     }
 
     /// What came since the last time, and the calls that it must answer.
-    pub fn batch(&self) -> (Vec<Arrival>, Batch) {
+    pub(crate) fn batch(&self) -> (Vec<Arrival>, Batch) {
         (self.arrived.take(), Batch { callers: self.callers.take(), answers: BTreeMap::new() })
     }
 
@@ -128,14 +128,14 @@ impl Mailroom {
 }
 
 /// The calls that one batch of input must answer.
-pub struct Batch {
+pub(crate) struct Batch {
     callers: Vec<Caller>,
     answers: BTreeMap<HostId, Vec<Vec<u8>>>,
 }
 
 impl Batch {
     /// Sends a message, or keeps it for the reply to a call of its receiver.
-    pub fn send(&mut self, mailroom: &Rc<Mailroom>, post: Post) {
+    pub(crate) fn send(&mut self, mailroom: &Rc<Mailroom>, post: Post) {
         if post.is_answer && self.callers.iter().any(|caller| caller.peer == post.to) {
             self.answers.entry(post.to).or_default().push(post.bytes);
         } else {
@@ -144,7 +144,7 @@ impl Batch {
     }
 
     /// Replies to every call. The first of a peer gets all the answers, since they belong to its calls together.
-    pub fn reply(mut self) {
+    pub(crate) fn reply(mut self) {
         for Caller { peer, reply } in self.callers {
             let answers = self.answers.remove(&peer).unwrap_or_default();
             // The process may have closed meanwhile.

@@ -9,9 +9,9 @@
 mod cluster;
 mod mailroom;
 mod node;
-pub mod omnipaxos;
+pub(crate) mod omnipaxos;
 mod pending;
-pub mod raft_rs;
+pub(crate) mod raft_rs;
 
 #[cfg(test)]
 mod tests;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
 /// An engine between its inputs and its outputs.
-pub trait Engine: 'static {
+pub(crate) trait Engine: 'static {
     /// A message of a peer, or the end of a call to one.
     fn arrived(&mut self, arrival: Arrival);
 
@@ -49,7 +49,7 @@ enum Work {
 }
 
 /// One process.
-pub struct Node<E> {
+pub(crate) struct Node<E> {
     host: Host,
     tick: Duration,
     mailroom: Rc<Mailroom>,
@@ -62,7 +62,7 @@ pub struct Node<E> {
 
 impl<E: Engine> Node<E> {
     /// A node on an engine. A call of it waits `deadline` for its reply.
-    pub fn new(host: &Host, tick: Duration, deadline: Duration, engine: E) -> Rc<Node<E>> {
+    pub(crate) fn new(host: &Host, tick: Duration, deadline: Duration, engine: E) -> Rc<Node<E>> {
         Rc::new(Node {
             host: host.clone(),
             tick,

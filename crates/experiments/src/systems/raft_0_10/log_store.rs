@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex};
 
 /// openraft's log storage on a [`Disk`].
 #[derive(Clone)]
-pub struct LogStore {
+pub(crate) struct LogStore {
     disk: Arc<Mutex<Disk>>,
     queue: WriteQueue<Change>,
     rules: Rules<Types>,
@@ -27,7 +27,7 @@ pub struct LogStore {
 
 impl LogStore {
     /// A log store on this disk.
-    pub fn new(disk: Arc<Mutex<Disk>>, queue: WriteQueue<Change>, rules: Rules<Types>) -> LogStore {
+    pub(crate) fn new(disk: Arc<Mutex<Disk>>, queue: WriteQueue<Change>, rules: Rules<Types>) -> LogStore {
         LogStore { disk, queue, rules }
     }
 }

@@ -12,15 +12,15 @@
 //! * [`rules`]: what a node does beside openraft. `planted`: the same with a bug.
 //! * [`types`], `runtime`: openraft's type parameters; time, tasks and randomness from the host.
 
-pub mod log_store;
-pub mod network;
-pub mod node;
+pub(crate) mod log_store;
+pub(crate) mod network;
+pub(crate) mod node;
 mod planted;
-pub mod rules;
+pub(crate) mod rules;
 mod runtime;
-pub mod service;
-pub mod state_machine;
-pub mod types;
+pub(crate) mod service;
+pub(crate) mod state_machine;
+pub(crate) mod types;
 
 #[cfg(test)]
 mod tests;
@@ -43,7 +43,7 @@ use std::time::Duration;
 use types::node_id;
 
 /// A Raft cluster.
-pub struct Raft010Cluster {
+pub(crate) struct Raft010Cluster {
     setup: Rc<Setup>,
     nodes: BTreeMap<HostId, Latest>,
 }
@@ -53,7 +53,7 @@ impl Raft010Cluster {
     ///
     /// # Panics
     /// If the deployment's time-outs are no valid Raft configuration. Scenarios are validated before, so theirs are.
-    pub fn new(deployment: &Deployment) -> Raft010Cluster {
+    pub(crate) fn new(deployment: &Deployment) -> Raft010Cluster {
         Raft010Cluster::with(deployment, Rules::default())
     }
 
@@ -61,7 +61,7 @@ impl Raft010Cluster {
     ///
     /// # Panics
     /// As [`Raft010Cluster::new`].
-    pub fn restored(deployment: &Deployment) -> Raft010Cluster {
+    pub(crate) fn restored(deployment: &Deployment) -> Raft010Cluster {
         Raft010Cluster::with(deployment, Rules { restores_leader: true, ..Rules::default() })
     }
 
@@ -69,7 +69,7 @@ impl Raft010Cluster {
     ///
     /// # Panics
     /// For a bug that is not planted here, and as [`Raft010Cluster::new`].
-    pub fn bugged(deployment: &Deployment, bug: Bug) -> Raft010Cluster {
+    pub(crate) fn bugged(deployment: &Deployment, bug: Bug) -> Raft010Cluster {
         Raft010Cluster::with(deployment, planted::rules(bug))
     }
 

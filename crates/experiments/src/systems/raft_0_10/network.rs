@@ -25,13 +25,13 @@ const BACKOFF: Duration = Duration::from_millis(200);
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
 /// Makes the client for each peer.
-pub struct Network {
+pub(crate) struct Network {
     host: Host,
 }
 
 impl Network {
     /// Calls from `host`.
-    pub fn new(host: Host) -> Network {
+    pub(crate) fn new(host: Host) -> Network {
         Network { host }
     }
 }
@@ -49,7 +49,7 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 /// Calls to one peer. Calls may overlap: openraft has a client for entries, one for heartbeats, and one for snapshots.
-pub struct Peer {
+pub(crate) struct Peer {
     host: Host,
     target: HostId,
     /// What `AppendEntries` is called: a heartbeat is one without entries.
@@ -122,7 +122,7 @@ impl RaftNetworkV2<Types> for Peer {
 
 /// Hands a peer's RPC to the Raft node; `None` when it is not one of Raft's RPCs, cannot be decoded, or finds the node
 /// stopped.
-pub async fn answer(raft: &Raft, incoming: &Incoming) -> Option<Vec<u8>> {
+pub(crate) async fn answer(raft: &Raft, incoming: &Incoming) -> Option<Vec<u8>> {
     let payload = &incoming.payload;
     match incoming.kind {
         MessageKind::AppendEntries | MessageKind::Heartbeat => {

@@ -24,10 +24,10 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 /// The state machine of a node's latest process, for reading its state from outside.
-pub type Latest = Rc<RefCell<Option<Arc<Mutex<Machine>>>>>;
+pub(crate) type Latest = Rc<RefCell<Option<Arc<Mutex<Machine>>>>>;
 
 /// The settings that all nodes of a cluster share.
-pub struct Setup {
+pub(crate) struct Setup {
     /// openraft's configuration.
     pub config: Arc<Config>,
     /// The nodes that found the cluster, all voters.
@@ -37,7 +37,7 @@ pub struct Setup {
 }
 
 /// A running node.
-pub struct Node {
+pub(crate) struct Node {
     raft: Raft,
     service: Service,
 }
@@ -50,7 +50,7 @@ fn tag(entry: &Entry) -> Option<Tag> {
 ///
 /// # Errors
 /// When the storage cannot be opened or read, or Raft cannot start on it.
-pub async fn start(setup: &Setup, host: &Host, latest: &Latest) -> Result<Rc<Node>, Box<dyn Error>> {
+pub(crate) async fn start(setup: &Setup, host: &Host, latest: &Latest) -> Result<Rc<Node>, Box<dyn Error>> {
     let rules = setup.rules.store;
     let database = (rules.open)(host)?;
     let (disk, machine) = layout::load::<Types>(&database)?;

@@ -9,7 +9,7 @@ use schism::systems::protocol::Reply;
 ///
 /// # Panics
 /// For a bug that changes no rule.
-pub fn rules(bug: Bug) -> Rules {
+pub(crate) fn rules(bug: Bug) -> Rules {
     let sound = Rules::default();
     match (bug, storage::rules(bug)) {
         (_, Some(store)) => Rules { store, ..sound },

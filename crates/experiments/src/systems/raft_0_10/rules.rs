@@ -7,7 +7,7 @@ use schism::trace::HostId;
 
 /// The rules of a node.
 #[derive(Clone, Copy)]
-pub struct Rules {
+pub(crate) struct Rules {
     /// Those of a node on any engine.
     pub store: rules::Rules<Types>,
     /// What a client is told whose command was in a log from which another leader's replaced it; the argument is that

@@ -16,11 +16,11 @@ use std::time::Duration;
 
 /// The asynchronous runtime of a simulated host, for openraft's `AsyncRuntime` parameter.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HostRuntime;
+pub(crate) struct HostRuntime;
 
 /// An instant on the clock of the host whose task is running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HostInstant(runtime::HostInstant);
+pub(crate) struct HostInstant(runtime::HostInstant);
 
 impl Instant for HostInstant {
     fn now() -> HostInstant {
@@ -65,7 +65,7 @@ impl SubAssign<Duration> for HostInstant {
 }
 
 /// Random numbers from the stream of the host whose task is running.
-pub struct HostRng(Host);
+pub(crate) struct HostRng(Host);
 
 impl TryRng for HostRng {
     type Error = Infallible;

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex};
 
 /// Answers clients on one node.
 #[derive(Clone)]
-pub struct Service {
+pub(crate) struct Service {
     host: Host,
     raft: Raft,
     machine: Arc<Mutex<Machine>>,
@@ -33,12 +33,12 @@ type WriteError = RaftError<Types, ClientWriteError<Types>>;
 
 impl Service {
     /// The service of the node `raft` on `host`.
-    pub fn new(host: Host, raft: Raft, machine: Arc<Mutex<Machine>>, rules: Rules) -> Service {
+    pub(crate) fn new(host: Host, raft: Raft, machine: Arc<Mutex<Machine>>, rules: Rules) -> Service {
         Service { host, raft, machine, rules }
     }
 
     /// Answers one encoded [`Request`]; `None` when it cannot be decoded.
-    pub async fn answer(&self, payload: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) async fn answer(&self, payload: &[u8]) -> Option<Vec<u8>> {
         let Request { command } = decode(payload)?;
         let reply = match command.op {
             Op::Get { key } => self.read(&command, key).await,
@@ -96,7 +96,7 @@ impl Service {
 
     /// Answers an administrator's encoded request for a set of voters; `None` when it cannot be decoded. A new node
     /// first becomes a learner; one that is no longer a voter is removed from the cluster altogether.
-    pub async fn reconfigure(&self, payload: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) async fn reconfigure(&self, payload: &[u8]) -> Option<Vec<u8>> {
         let voters: HostSet = decode(payload)?;
         let voters = voters.iter().map(node_id).collect();
         let answer = match self.change(voters).await {

@@ -18,11 +18,11 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 /// A running Raft node.
-pub type Raft = openraft_0_10::Raft<Types, ObservedMachine<Types, StateMachine, Vec<u8>>>;
+pub(crate) type Raft = openraft_0_10::Raft<Types, ObservedMachine<Types, StateMachine, Vec<u8>>>;
 
 /// openraft's state machine over a [`Machine`]. Its snapshots go to a [`Disk`].
 #[derive(Clone)]
-pub struct StateMachine {
+pub(crate) struct StateMachine {
     machine: Arc<Mutex<Machine>>,
     disk: Arc<Mutex<Disk>>,
     queue: WriteQueue<Change>,
@@ -32,7 +32,7 @@ pub struct StateMachine {
 
 impl StateMachine {
     /// A state machine over `machine`, on `host`.
-    pub fn new(
+    pub(crate) fn new(
         machine: Arc<Mutex<Machine>>,
         disk: Arc<Mutex<Disk>>,
         queue: WriteQueue<Change>,

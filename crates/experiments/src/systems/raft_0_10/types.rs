@@ -8,11 +8,11 @@ use schism::kv::{Applied, Command};
 use schism::systems::storage::durable::{self, Engine, Payload};
 use schism::trace::{HostId, LogPosition};
 
-pub use schism::systems::observer::{host_id, node_id};
-pub use schism_openraft::position;
+pub(crate) use schism::systems::observer::{host_id, node_id};
+pub(crate) use schism_openraft::position;
 
 /// A Raft node's id: its host id.
-pub type NodeId = u64;
+pub(crate) type NodeId = u64;
 
 openraft_0_10::declare_raft_types!(
     /// The store's Raft types. The response to membership and blank entries is `None`.
@@ -25,28 +25,28 @@ openraft_0_10::declare_raft_types!(
 );
 
 /// A log entry.
-pub type Entry = EntryOf<Types>;
+pub(crate) type Entry = EntryOf<Types>;
 /// The identity of a log entry.
-pub type LogId = LogIdOf<Types>;
+pub(crate) type LogId = LogIdOf<Types>;
 /// Who a node has voted for, and whether a quorum has.
-pub type Vote = VoteOf<Types>;
+pub(crate) type Vote = VoteOf<Types>;
 /// Members, and where the log says so.
-pub type Members = StoredMembershipOf<Types>;
+pub(crate) type Members = StoredMembershipOf<Types>;
 /// What a snapshot covers.
-pub type SnapshotMeta = SnapshotMetaOf<Types>;
+pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
 /// A snapshot, in bytes.
-pub type Snapshot = openraft_0_10::type_config::alias::SnapshotOf<Types, Vec<u8>>;
+pub(crate) type Snapshot = openraft_0_10::type_config::alias::SnapshotOf<Types, Vec<u8>>;
 
 /// What a node's disk holds beside the state machine.
-pub type Disk = durable::Disk<Types>;
+pub(crate) type Disk = durable::Disk<Types>;
 /// A snapshot on disk.
-pub type StoredSnapshot = durable::StoredSnapshot<Types>;
+pub(crate) type StoredSnapshot = durable::StoredSnapshot<Types>;
 /// The state machine.
-pub type Machine = durable::Machine<Types>;
+pub(crate) type Machine = durable::Machine<Types>;
 /// One change of a node's durable state.
-pub type Change = durable::Change<Types>;
+pub(crate) type Change = durable::Change<Types>;
 /// The changes that applying some entries made.
-pub type Effects = durable::Effects<Types>;
+pub(crate) type Effects = durable::Effects<Types>;
 
 impl Engine for Types {
     const FORMAT: &'static str = "schism raft-0.10 storage 1";
@@ -86,12 +86,12 @@ impl Engine for Types {
 }
 
 /// A stored snapshot as openraft has it.
-pub fn snapshot(stored: StoredSnapshot) -> Snapshot {
+pub(crate) fn snapshot(stored: StoredSnapshot) -> Snapshot {
     Snapshot { meta: stored.meta, snapshot: stored.data }
 }
 
 /// The command that an entry carries; none for blank entries and membership changes.
-pub fn command(entry: &Entry) -> Option<&Command> {
+pub(crate) fn command(entry: &Entry) -> Option<&Command> {
     match &entry.payload {
         EntryPayload::Normal(command) => Some(command),
         EntryPayload::Blank | EntryPayload::Membership(_) => None,

@@ -37,7 +37,7 @@ const MODULES: &[(&str, &str)] = embed!("adapters", ".py":
     "schism_adapter", "mongodb_adapter", "nats_adapter", "postgres_adapter", "rabbitmq_adapter", "zookeeper_adapter");
 
 /// The adapters of all hosts.
-pub struct Adapters {
+pub(crate) struct Adapters {
     config: AdapterConfig,
     nodes: Vec<HostId>,
     /// Holds the built-in modules and each adapter's standard error.
@@ -65,7 +65,7 @@ struct NodeStatus {
 
 impl Adapters {
     /// Starts an adapter on every host and waits until each has answered `init`. Creates `directory`.
-    pub async fn start(
+    pub(crate) async fn start(
         config: &AdapterConfig,
         topology: &Topology,
         networks: &Networks,

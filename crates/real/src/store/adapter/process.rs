@@ -17,7 +17,7 @@ const MAX_LINE_BYTES: u64 = 64 << 10;
 /// The outcome of a request, in Jepsen's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Status {
+pub(crate) enum Status {
     /// It took effect.
     Ok,
     /// It had no effect and will have none.
@@ -28,7 +28,7 @@ pub enum Status {
 
 /// One line of an adapter's output.
 #[derive(Debug, Deserialize)]
-pub struct Completion {
+pub(crate) struct Completion {
     id: u64,
     #[serde(rename = "type")]
     pub status: Status,
@@ -38,7 +38,7 @@ pub struct Completion {
 }
 
 /// A running adapter. It is killed when dropped.
-pub struct Process {
+pub(crate) struct Process {
     child: Child,
     /// Lines go through a task, so that a cancelled request never leaves half a line in the pipe.
     requests: mpsc::UnboundedSender<String>,
@@ -55,7 +55,7 @@ struct State {
 
 impl Process {
     /// Starts an adapter. Must be called within a `LocalSet`.
-    pub fn spawn(command: &mut Command) -> io::Result<Process> {
+    pub(crate) fn spawn(command: &mut Command) -> io::Result<Process> {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut input = pipe::Sender::from_owned_fd(child.stdin.take().expect("it is piped").into())?;
         let output = pipe::Receiver::from_owned_fd(child.stdout.take().expect("it is piped").into())?;
@@ -72,12 +72,12 @@ impl Process {
     }
 
     /// Sends a request, which must be a JSON object, and waits for its response. Returns `None` if the adapter has failed.
-    pub async fn call(&self, request: Json) -> Option<Completion> {
+    pub(crate) async fn call(&self, request: Json) -> Option<Completion> {
         self.send(request).await.ok()
     }
 
     /// Sends a request without waiting for its response.
-    pub fn send(&self, mut request: Json) -> oneshot::Receiver<Completion> {
+    pub(crate) fn send(&self, mut request: Json) -> oneshot::Receiver<Completion> {
         let (sender, response) = oneshot::channel();
         if self.failure().is_none() {
             let id = self.next_id.replace(self.next_id.get() + 1);
@@ -89,12 +89,12 @@ impl Process {
     }
 
     /// Marks the adapter as failed: no pending or later request gets a response.
-    pub fn fail(&self, problem: String) {
+    pub(crate) fn fail(&self, problem: String) {
         self.state.fail(problem);
     }
 
     /// The first reason for which the adapter failed, as a predicate ("exited").
-    pub fn failure(&self) -> Option<&str> {
+    pub(crate) fn failure(&self) -> Option<&str> {
         self.state.failure.get().map(String::as_str)
     }
 }

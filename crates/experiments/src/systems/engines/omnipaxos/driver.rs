@@ -26,7 +26,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 /// omnipaxos between its inputs and its outputs.
-pub struct Driver {
+pub(crate) struct Driver {
     host: Host,
     paxos: omnipaxos::OmniPaxos<Proposed, Log>,
     log: Log,
@@ -45,7 +45,7 @@ impl Driver {
     ///
     /// # Errors
     /// When the storage cannot be read, or the deployment is no cluster.
-    pub fn start(setup: &Rc<Setup>, host: &Host, latest: &Latest<OmniPaxos>) -> Result<Driver, Box<dyn Error>> {
+    pub(crate) fn start(setup: &Rc<Setup>, host: &Host, latest: &Latest<OmniPaxos>) -> Result<Driver, Box<dyn Error>> {
         let database = layout::open::<OmniPaxos>(host.disk())?;
         let (disk, machine): (Disk, Machine) = layout::load(&database)?;
         host.record(What::Restored { upto: machine.applied });

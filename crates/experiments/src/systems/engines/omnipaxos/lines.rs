@@ -59,7 +59,7 @@ struct In {
 }
 
 /// What comes of a frame.
-pub enum Came {
+pub(crate) enum Came {
     /// A message in its turn.
     Message(Message<Proposed>),
     /// Messages from this peer or to it are lost.
@@ -68,14 +68,14 @@ pub enum Came {
 
 /// The lines to and from all peers.
 #[derive(Default)]
-pub struct Lines {
+pub(crate) struct Lines {
     to: BTreeMap<HostId, Out>,
     from: BTreeMap<HostId, In>,
 }
 
 impl Lines {
     /// Encodes a message to a peer.
-    pub fn write(&mut self, to: HostId, message: Message<Proposed>, now_ns: u64) -> Vec<u8> {
+    pub(crate) fn write(&mut self, to: HostId, message: Message<Proposed>, now_ns: u64) -> Vec<u8> {
         let out = self.to.entry(to).or_default();
         if out.line == 0 {
             // Lines of later processes have higher names, also if the first one begins at 0.
@@ -96,7 +96,7 @@ impl Lines {
     }
 
     /// Decodes a frame of a peer; what it makes ready to hand over, in order.
-    pub fn read(&mut self, from: HostId, bytes: &[u8]) -> Vec<Came> {
+    pub(crate) fn read(&mut self, from: HostId, bytes: &[u8]) -> Vec<Came> {
         let Some(Numbered { line, number, seen, message }) = decode(bytes) else { return Vec::new() };
         if let Some(out) = self.to.get_mut(&from).filter(|out| out.line == seen.0) {
             out.unseen = out.unseen.split_off(&(seen.1 + 1));
@@ -124,7 +124,7 @@ impl Lines {
     }
 
     /// The frames to send again, and the peers whose lines are given up.
-    pub fn overdue(&mut self, now_ns: u64) -> (Vec<(HostId, Vec<u8>)>, Vec<HostId>) {
+    pub(crate) fn overdue(&mut self, now_ns: u64) -> (Vec<(HostId, Vec<u8>)>, Vec<HostId>) {
         let (mut frames, mut given_up) = (Vec::new(), Vec::new());
         for (to, out) in &mut self.to {
             let Some((_, oldest)) = out.unseen.first_key_value() else { continue };

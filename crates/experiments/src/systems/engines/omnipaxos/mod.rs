@@ -28,7 +28,7 @@ use std::time::Duration;
 const TICKS_PER_HEARTBEAT: u32 = 10;
 
 /// What all nodes of a cluster share.
-pub struct Setup {
+pub(crate) struct Setup {
     nodes: Vec<HostId>,
     tick: Duration,
     /// Ticks of a round of leader election. A leader that is silent for one is replaced in the next.
@@ -40,14 +40,14 @@ pub struct Setup {
 }
 
 /// A cluster of omnipaxos nodes.
-pub struct OmniPaxosCluster {
+pub(crate) struct OmniPaxosCluster {
     setup: Rc<Setup>,
     nodes: Nodes<OmniPaxos>,
 }
 
 impl OmniPaxosCluster {
     /// A fresh cluster with all nodes of `deployment`.
-    pub fn new(deployment: &Deployment) -> OmniPaxosCluster {
+    pub(crate) fn new(deployment: &Deployment) -> OmniPaxosCluster {
         let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as u64;
         let setup = Setup {

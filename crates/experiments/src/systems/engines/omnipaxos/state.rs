@@ -14,20 +14,20 @@ use std::sync::{Arc, Mutex};
 
 /// omnipaxos, by its types.
 #[derive(Debug, Clone)]
-pub struct OmniPaxos;
+pub(crate) struct OmniPaxos;
 
 /// What a node's disk holds beside the state machine.
-pub type Disk = durable::Disk<OmniPaxos>;
+pub(crate) type Disk = durable::Disk<OmniPaxos>;
 /// The state machine.
-pub type Machine = durable::Machine<OmniPaxos>;
+pub(crate) type Machine = durable::Machine<OmniPaxos>;
 /// A change of either.
-pub type Change = durable::Change<OmniPaxos>;
+pub(crate) type Change = durable::Change<OmniPaxos>;
 /// What applying entries changed.
-pub type Effects = durable::Effects<OmniPaxos>;
+pub(crate) type Effects = durable::Effects<OmniPaxos>;
 
 /// The ballots that a node must remember.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub struct Ballots {
+pub(crate) struct Ballots {
     /// It takes part in none lower than this one.
     pub promised: Ballot,
     /// The one in which it accepted entries last.
@@ -36,7 +36,7 @@ pub struct Ballots {
 
 /// An entry. Paxos may propose one anew under a later ballot, so it belongs to no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Logged {
+pub(crate) struct Logged {
     /// Its index, from 1.
     pub index: u64,
     /// The client's command.
@@ -45,10 +45,10 @@ pub struct Logged {
 
 /// A client's command, as omnipaxos replicates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proposed(pub Command);
+pub(crate) struct Proposed(pub Command);
 
 /// An index as the trace has it.
-pub fn position(index: u64) -> LogPosition {
+pub(crate) fn position(index: u64) -> LogPosition {
     LogPosition { term: 0, leader: HostId(0), index }
 }
 
@@ -92,7 +92,7 @@ impl Engine for OmniPaxos {
 /// omnipaxos's storage: changes are in memory at once and queued for the disk. A node says nothing before they are
 /// durable.
 #[derive(Clone)]
-pub struct Log {
+pub(crate) struct Log {
     /// What the disk holds, or will.
     pub disk: Arc<Mutex<Disk>>,
     /// The way there.

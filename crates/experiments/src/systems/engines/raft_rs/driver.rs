@@ -42,7 +42,7 @@ impl Reading {
 }
 
 /// raft-rs between its inputs and its outputs.
-pub struct Driver {
+pub(crate) struct Driver {
     host: Host,
     setup: Rc<Setup>,
     replica: Replica,
@@ -57,7 +57,7 @@ impl Driver {
     ///
     /// # Errors
     /// When the storage cannot be read, or raft-rs does not start on it.
-    pub fn start(setup: &Rc<Setup>, host: &Host, latest: &Latest<RaftRs>) -> Result<Driver, Box<dyn Error>> {
+    pub(crate) fn start(setup: &Rc<Setup>, host: &Host, latest: &Latest<RaftRs>) -> Result<Driver, Box<dyn Error>> {
         let database = (setup.rules.node.open)(host)?;
         let (disk, mut machine): (Disk, Machine) = layout::load(&database)?;
         let disk = (setup.rules.node.remember)(disk);

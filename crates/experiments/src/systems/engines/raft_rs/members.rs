@@ -21,7 +21,7 @@ struct Change {
 
 /// The changes that this node has proposed and that have not taken effect.
 #[derive(Default)]
-pub struct Changing {
+pub(crate) struct Changing {
     last: u64,
     under_way: Vec<Change>,
 }
@@ -29,7 +29,7 @@ pub struct Changing {
 impl Changing {
     /// Proposes that these nodes vote, and no others. If they do already, that commits an entry all the same: a deposed
     /// leader could not.
-    pub fn begin(&mut self, replica: &mut Replica, voters: HostSet, reply_to: ReplyTo) {
+    pub(crate) fn begin(&mut self, replica: &mut Replica, voters: HostSet, reply_to: ReplyTo) {
         if !replica.leads() || replica.raw.raft.has_pending_conf() {
             return reply(reply_to, Reconfigured::Refused { hint: replica.hint() });
         }
@@ -65,7 +65,7 @@ impl Changing {
     }
 
     /// A change was applied; without a number, the joint configuration was left.
-    pub fn applied(&mut self, replica: &Replica, number: Option<u64>) {
+    pub(crate) fn applied(&mut self, replica: &Replica, number: Option<u64>) {
         for change in &mut self.under_way {
             change.is_applied |= number == Some(change.number);
         }
@@ -79,7 +79,7 @@ impl Changing {
     }
 
     /// This node leads no more, and will not learn what comes of them.
-    pub fn abandon(&mut self) {
+    pub(crate) fn abandon(&mut self) {
         self.under_way.drain(..).for_each(|change| reply(change.reply_to, Reconfigured::Unknown));
     }
 }

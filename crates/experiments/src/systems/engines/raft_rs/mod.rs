@@ -35,7 +35,7 @@ use std::time::Duration;
 const TICKS_PER_HEARTBEAT: u32 = 10;
 
 /// What all nodes of a cluster share.
-pub struct Setup {
+pub(crate) struct Setup {
     /// The members before any change.
     founders: Members,
     tick: Duration,
@@ -52,19 +52,19 @@ pub struct Setup {
 }
 
 /// A cluster of raft-rs nodes.
-pub struct RaftRsCluster {
+pub(crate) struct RaftRsCluster {
     setup: Rc<Setup>,
     nodes: Nodes<RaftRs>,
 }
 
 impl RaftRsCluster {
     /// A fresh cluster with all nodes of `deployment` as voters.
-    pub fn new(deployment: &Deployment) -> RaftRsCluster {
+    pub(crate) fn new(deployment: &Deployment) -> RaftRsCluster {
         RaftRsCluster::with(deployment, Rules::default())
     }
 
     /// The same, but a process draws its election time-out once.
-    pub fn drawn_once(deployment: &Deployment) -> RaftRsCluster {
+    pub(crate) fn drawn_once(deployment: &Deployment) -> RaftRsCluster {
         RaftRsCluster::with(deployment, Rules { draws_once: true, ..Rules::default() })
     }
 
@@ -72,7 +72,7 @@ impl RaftRsCluster {
     ///
     /// # Panics
     /// For a bug that is not planted here.
-    pub fn bugged(deployment: &Deployment, bug: Bug) -> RaftRsCluster {
+    pub(crate) fn bugged(deployment: &Deployment, bug: Bug) -> RaftRsCluster {
         RaftRsCluster::with(deployment, planted::rules(bug))
     }
 

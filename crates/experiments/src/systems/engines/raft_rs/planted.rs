@@ -15,7 +15,7 @@ fn forget(disk: Disk) -> Disk {
 ///
 /// # Panics
 /// For a bug that changes no rule.
-pub fn rules(bug: Bug) -> Rules {
+pub(crate) fn rules(bug: Bug) -> Rules {
     let sound = Rules::default();
     match (bug, storage::rules(bug)) {
         (Bug::RaftAmnesia, Some(node)) => Rules { node: rules::Rules { remember: forget, ..node }, ..sound },

@@ -19,7 +19,7 @@ use std::io;
 use std::rc::Rc;
 
 /// What the state machine has done, for those who wait for it.
-pub enum Done {
+pub(crate) enum Done {
     /// A command was applied, in this term.
     Command(Command, Applied, u64),
     /// A change of the members was applied, with the number that its proposer gave it.
@@ -29,7 +29,7 @@ pub enum Done {
 }
 
 /// An engine with its state.
-pub struct Replica {
+pub(crate) struct Replica {
     host: Host,
     pub raw: RawNode<Shared>,
     state: Shared,
@@ -54,7 +54,7 @@ impl Replica {
     ///
     /// # Errors
     /// When it does not start on that.
-    pub fn new(host: &Host, setup: &Setup, state: Shared, queue: WriteQueue<Change>) -> raft::Result<Replica> {
+    pub(crate) fn new(host: &Host, setup: &Setup, state: Shared, queue: WriteQueue<Change>) -> raft::Result<Replica> {
         let applied = lock(&state.machine).applied;
         let config = Config {
             id: u64::from(host.id().0),
@@ -99,25 +99,25 @@ impl Replica {
     }
 
     /// The host that it runs on.
-    pub fn host_id(&self) -> HostId {
+    pub(crate) fn host_id(&self) -> HostId {
         self.host.id()
     }
 
     /// Whether this node leads.
-    pub fn leads(&self) -> bool {
+    pub(crate) fn leads(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
     }
 
     /// Whom to ask instead of this node. One that was removed knows no leader: it may believe for ever in one that was
     /// removed too.
-    pub fn hint(&self) -> Option<HostId> {
+    pub(crate) fn hint(&self) -> Option<HostId> {
         let (own, leader) = (self.raw.raft.id, self.raw.raft.leader_id);
         let is_member = self.raw.raft.prs().get(own).is_some();
         (is_member && leader != 0 && leader != own).then(|| host_id(leader))
     }
 
     /// The index of the last entry applied.
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         lock(&self.state.machine).applied.map_or(0, |at| at.index)
     }
 
@@ -125,7 +125,7 @@ impl Replica {
     ///
     /// # Panics
     /// If this node's disk has lost what the node had confirmed: raft-rs itself must not meet that.
-    pub fn receive(&mut self, bytes: &[u8]) {
+    pub(crate) fn receive(&mut self, bytes: &[u8]) {
         if let Some(message) = wire::read(bytes, &mut self.leaders) {
             let has_lost = message.commit > self.raw.raft.raft_log.last_index();
             assert!(!has_lost || !wire::is_heartbeat(&message), "entry {} is committed, and lost here", message.commit);
@@ -135,13 +135,13 @@ impl Replica {
     }
 
     /// A tick has passed.
-    pub fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         self.raw.tick();
         self.stepped();
     }
 
     /// A call of a peer has ended.
-    pub fn called(&mut self, peer: HostId, is_snapshot: bool, is_answered: bool) {
+    pub(crate) fn called(&mut self, peer: HostId, is_snapshot: bool, is_answered: bool) {
         let peer = u64::from(peer.0);
         match (is_snapshot, is_answered) {
             (true, true) => self.raw.report_snapshot(peer, SnapshotStatus::Finish),
@@ -154,7 +154,7 @@ impl Replica {
     /// raft-rs draws an election time-out from a generator of its own whenever its term, its role or its leader
     /// changes (`Raft::reset`). The draw of the host's stream takes its place. Comparing time-outs would not do: two
     /// draws may be equal, and whether they are is up to the foreign generator.
-    pub fn stepped(&mut self) {
+    pub(crate) fn stepped(&mut self) {
         let raft = &mut self.raw.raft;
         let key = (raft.term, raft.state, raft.leader_id);
         if key != self.drawn.0 {
@@ -176,7 +176,7 @@ impl Replica {
     ///
     /// # Errors
     /// When the disk refuses. The process must end then.
-    pub async fn settle(&mut self, mailroom: &Rc<Mailroom>, batch: &mut Batch) -> io::Result<Vec<Done>> {
+    pub(crate) async fn settle(&mut self, mailroom: &Rc<Mailroom>, batch: &mut Batch) -> io::Result<Vec<Done>> {
         while self.raw.has_ready() {
             let mut ready = self.raw.ready();
             self.post(ready.take_messages(), mailroom, batch);
@@ -387,19 +387,19 @@ impl Replica {
     }
 
     /// The value that a key has in the state applied here.
-    pub fn value(&self, command: &Command) -> Option<Value> {
+    pub(crate) fn value(&self, command: &Command) -> Option<Value> {
         lock(&self.state.machine).store.get(command.op.key())
     }
 
     /// The command of a proposal, as raft-rs carries it.
-    pub fn propose(&mut self, command: &Command) -> raft::Result<()> {
+    pub(crate) fn propose(&mut self, command: &Command) -> raft::Result<()> {
         let proposed = self.raw.propose(Vec::new(), encode(command));
         self.stepped();
         proposed
     }
 
     /// The number of a read, as it was given to raft-rs.
-    pub fn number(read: &ReadState) -> u64 {
+    pub(crate) fn number(read: &ReadState) -> u64 {
         decode(&read.request_ctx).unwrap_or(0)
     }
 }

@@ -6,7 +6,7 @@ use crate::systems::rules;
 
 /// The rules of a node.
 #[derive(Clone, Copy)]
-pub struct Rules {
+pub(crate) struct Rules {
     /// Those of a node on any engine.
     pub node: rules::Rules<RaftRs>,
     /// Whether the first election time-out that a process draws is its last.

@@ -12,22 +12,22 @@ use std::sync::{Arc, Mutex};
 
 /// raft-rs, by its types.
 #[derive(Debug, Clone)]
-pub struct RaftRs;
+pub(crate) struct RaftRs;
 
 /// What a node's disk holds beside the state machine.
-pub type Disk = durable::Disk<RaftRs>;
+pub(crate) type Disk = durable::Disk<RaftRs>;
 /// The state machine.
-pub type Machine = durable::Machine<RaftRs>;
+pub(crate) type Machine = durable::Machine<RaftRs>;
 /// A change of either.
-pub type Change = durable::Change<RaftRs>;
+pub(crate) type Change = durable::Change<RaftRs>;
 /// What applying entries changed.
-pub type Effects = durable::Effects<RaftRs>;
+pub(crate) type Effects = durable::Effects<RaftRs>;
 /// A snapshot on disk.
-pub type StoredSnapshot = durable::StoredSnapshot<RaftRs>;
+pub(crate) type StoredSnapshot = durable::StoredSnapshot<RaftRs>;
 
 /// The term, and the candidate that got this node's vote in it; 0 if none did.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Vote {
+pub(crate) struct Vote {
     /// `currentTerm`.
     pub term: u64,
     /// `votedFor`.
@@ -36,7 +36,7 @@ pub struct Vote {
 
 /// What an entry is to raft-rs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A client's command; a blank entry if it is empty.
     Normal,
     /// A change of the members.
@@ -45,7 +45,7 @@ pub enum Kind {
 
 /// An entry. raft-rs has no leader in it; the position has, as the node knows who led in which term.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stored {
+pub(crate) struct Stored {
     /// Where.
     pub at: LogPosition,
     /// What it is.
@@ -56,12 +56,12 @@ pub struct Stored {
 
 impl Stored {
     /// The client's command that it carries.
-    pub fn command(&self) -> Option<Command> {
+    pub(crate) fn command(&self) -> Option<Command> {
         (self.kind == Kind::Normal && !self.data.is_empty()).then(|| decode(&self.data)).flatten()
     }
 
     /// As raft-rs has it.
-    pub fn entry(&self) -> Entry {
+    pub(crate) fn entry(&self) -> Entry {
         let kind = match self.kind {
             Kind::Normal => EntryType::EntryNormal,
             Kind::Members => EntryType::EntryConfChangeV2,
@@ -123,7 +123,7 @@ impl From<&Members> for ConfState {
 
 /// What a snapshot covers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Meta {
+pub(crate) struct Meta {
     /// The last entry.
     pub upto: Option<LogPosition>,
     /// The members as of it.
@@ -166,7 +166,7 @@ impl Engine for RaftRs {
 
 /// A node's state: what is on its disk, as it is in memory.
 #[derive(Clone)]
-pub struct Shared {
+pub(crate) struct Shared {
     /// The log, the vote, the snapshot.
     pub disk: Arc<Mutex<Disk>>,
     /// The state machine.
@@ -176,7 +176,7 @@ pub struct Shared {
 }
 
 /// A snapshot as raft-rs sends it.
-pub fn sent(stored: &StoredSnapshot) -> Snapshot {
+pub(crate) fn sent(stored: &StoredSnapshot) -> Snapshot {
     let mut snapshot = Snapshot { data: stored.data.clone().into(), ..Snapshot::default() };
     let meta = snapshot.mut_metadata();
     meta.set_conf_state((&stored.meta.members).into());
