@@ -1,63 +1,92 @@
 //! A consensus testbed: a key-value store on openraft runs in turmoil's deterministic network simulator, under injected faults.
 //!
-//! * **Test your service**: the attribute [`macro@test`] makes a seeded chaos test of a function that returns a
-//!   [`Service`](harness::Service). `docs/TESTING.md` is the tutorial.
-//! * **Teach a class**: `cargo classroom lab` plays two clusters side by side in the browser, `cargo classroom lesson` asks what will
-//!   happen.
-//! * **Explore consensus**: `cargo run -- compare split-brain`, or in code:
+//! # Test a service
+//!
+//! The attribute [`macro@test`] turns a function that returns a [`Service`](harness::Service) into a seeded chaos test. The
+//! [`prelude`] has the names that such a test needs, [`net`] its sockets, [`host`] a node's clock and disk, and [`fault`] the faults that a
+//! scripted test can inject. `docs/TESTING.md` in the repository is the tutorial.
+//!
+//! # Run a built-in system
+//!
+//! A run is a pure function of a [`scenario`], a [`System`](run::System) and a seed:
 //!
 //! ```
 //! use schism::run::{Options, System, Verdict, run};
 //! use schism::scenario;
 //!
 //! let scenario = scenario::load("split-brain")?;
-//! let run = run(&scenario, System::RAFT, 7, &Options::default())?;
-//! assert_eq!(run.outcome.verdict, Verdict::Pass);
+//! let run = run(&scenario, System::DUAL_PRIMARY, 7, &Options::default())?;
+//! assert_eq!(run.outcome.verdict, Verdict::Violation);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! A run is a pure function of a [`scenario`], a system ([`run::System`]) and a seed. The modules from the top; each uses only
-//! those below it (`docs/ARCHITECTURE.md` says more):
+//! The `schism` command is the package `schism-cli`. The checkers are the package [`schism_check`], which also works alone.
 //!
-//! * [`harness`]: `cargo test` for your own service, with the attribute [`macro@test`] and a [`prelude`].
-//! * `cli` (feature `cli`): the command, to which other crates add commands and systems.
-//! * `strategy` (feature `proptest`): proptest strategies for fault schedules.
-//! * [`report`]: output for people and scripts. [`sweep`]: many seeds on all cores.
-//! * [`shrink`](mod@shrink): finds the same violation with fewer faults, operations and hosts.
-//! * [`run`](mod@run): from a scenario to an outcome; [`run::compare`](mod@run::compare) drives several systems alike.
-//! * [`clients`]: the clients of a system. [`scenario`]: the file format. [`check`]: the checks, one property per file.
-//! * [`systems`]: the systems under test. [`history`]: what clients asked and were answered.
-//! * [`sim`]: the simulators. [`fault`]: faults as data.
-//! * [`net`]: sockets with tokio's interface, on the hosts of a run.
-//! * [`host`]: network, clock, disk and randomness of a node.
-//! * [`kv`]: the store. [`trace`]: the event log and its digest. [`rng`]: all entropy of a run.
+//! # Features
 //!
-//! tokio's scheduling must go by the seed. On Linux with glibc the feature `interpose` sees to that; elsewhere the compiler needs
-//! `--cfg tokio_unstable`.
+//! * `interpose` (default): on Linux with glibc, tokio's scheduler, hash maps and the system clock follow the seed. Other platforms need
+//!   `--cfg tokio_unstable`.
+//! * `openraft`: the built-in Raft store, and wrappers for testing applications on openraft 0.9.
+//! * `proptest`: the module `strategy`, with proptest strategies for fault schedules.
+//! * `files`: a directory for each node on a simulated disk (Linux).
+//! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.
+//!
+//! Items that this documentation hides exist for the other crates of the testbed, and may change in any release.
 
 // Documentation is made without the compiler's flags.
 #[cfg(not(any(tokio_unstable, all(feature = "interpose", target_os = "linux", target_env = "gnu"), doc, doctest)))]
 compile_error!(
-    "no seed would replay. On Linux: features = [\"interpose\"] for schism in Cargo.toml. Elsewhere, in .cargo/config.toml: \
+    "no seed would replay. On Linux: enable the default feature `interpose` of schism. Elsewhere, in .cargo/config.toml: \
      [build] rustflags = [\"--cfg\", \"tokio_unstable\"] (a RUSTFLAGS variable overrides it)"
 );
 
+#[doc(hidden)]
 pub mod clients;
 pub mod harness;
 pub mod kv;
+#[doc(hidden)]
 pub mod report;
 pub mod run;
 pub mod scenario;
+#[doc(hidden)]
 pub mod shrink;
 #[cfg(feature = "proptest")]
 pub mod strategy;
+#[doc(hidden)]
 pub mod sweep;
 pub mod systems;
 
 pub use harness::prelude;
-pub use schism_check as check;
-pub use schism_check::history;
+#[doc(no_inline)]
+pub use schism_check::{self as check, history};
 pub use schism_macros::test;
-pub use schism_sim::{fault, host, net, sim};
-pub use schism_trace as trace;
-pub use schism_trace::rng;
+#[doc(inline)]
+pub use schism_sim::net;
+#[doc(hidden)]
+pub use schism_sim::sim;
+#[doc(no_inline)]
+pub use schism_trace::{self as trace, rng};
+
+/// Faults as data. `docs/FAULTS.md` in the repository describes each kind.
+pub mod fault {
+    #[doc(inline)]
+    pub use schism_sim::fault::kinds;
+    #[doc(inline)]
+    pub use schism_sim::fault::model::{Fault, Target};
+    #[doc(hidden)]
+    pub use schism_sim::fault::*;
+}
+
+/// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
+pub mod host {
+    #[cfg(feature = "tonic")]
+    #[doc(inline)]
+    pub use schism_sim::host::grpc;
+    #[cfg(feature = "hyper")]
+    #[doc(inline)]
+    pub use schism_sim::host::http;
+    #[doc(hidden)]
+    pub use schism_sim::host::*;
+    #[doc(inline)]
+    pub use schism_sim::host::{Host, datagram, device, stream};
+}

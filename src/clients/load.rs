@@ -29,7 +29,7 @@ pub struct Load {
 
 impl Load {
     /// How many clients there are.
-    pub fn client_count(&self) -> u32 {
+    pub(crate) fn client_count(&self) -> u32 {
         self.clients.iter().map(|count| u32::from(*count)).sum()
     }
 

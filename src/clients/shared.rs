@@ -35,7 +35,12 @@ pub(crate) struct Shared {
 
 impl Shared {
     /// An empty history for the clients of this load.
-    pub(crate) fn new(load: &Load, cluster: Arc<dyn Cluster>, quiet_from_ns: u64, people: Option<Rc<dyn People>>) -> Shared {
+    pub(crate) fn new(
+        load: &Load,
+        cluster: Arc<dyn Cluster>,
+        quiet_from_ns: u64,
+        people: Option<Rc<dyn People>>,
+    ) -> Shared {
         Shared {
             cluster,
             first_free_id: load.first_free_id(),

@@ -53,8 +53,11 @@ mod system;
 mod test;
 mod worth;
 
+#[doc(inline)]
 pub use crate::run::vacuity::tally::Inconclusive;
-pub use cluster::{Fresh, Tested, subject};
+pub use cluster::Tested;
+#[doc(hidden)]
+pub use cluster::{Fresh, subject};
 pub use models::KeyValue;
 pub use script::{Begun, Cluster, Ending, Names};
 pub use service::{Answer, Call, Object, Service, Unanswered};

@@ -65,7 +65,7 @@ pub fn named((scenario, system, seed): (&str, &str, u64), what: &str, text: &str
 }
 
 /// The name of a file with this text: two that differ never replace each other, and the same one is written once.
-pub fn with_digest(stem: &str, text: &str) -> String {
+pub(crate) fn with_digest(stem: &str, text: &str) -> String {
     format!("{stem}-{:08x}.toml", rng::hash_bytes(0, text.as_bytes()) >> 32)
 }
 

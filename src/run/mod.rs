@@ -1,39 +1,53 @@
 //! `run(scenario, system, seed) -> outcome`, a pure function; and comparing systems under one schedule.
-//!
-//! * [`plan`](mod@plan): what the generators of a scenario make of a seed.
-//! * [`judge`](mod@judge): every check, and the verdict.
-//! * [`vacuity`]: why a run is inconclusive.
-//! * `fault_spans`: when each fault was active. `majorities`: which majorities faults left connected.
-//! * `figures`: what is counted.
-//! * `outages`: for how long nobody could write, by fault.
-//! * `situations`: which situations worth testing occurred. `answers`: those that show in what clients were answered.
-//! * [`compare`](mod@compare): the same schedule and script for several systems.
-//! * [`system`]: the systems by name.
-//! * [`life`], [`operations`]: what requests were doing at each instant, and the operations of a run as such.
-//! * [`repeat`]: the same run under other circumstances.
+
+// * `plan`: what the generators of a scenario make of a seed.
+// * `judge`: every check, and the verdict.
+// * `vacuity`: why a run is inconclusive.
+// * `fault_spans`: when each fault was active. `majorities`: which majorities faults left connected.
+// * `figures`: what is counted.
+// * `outages`: for how long nobody could write, by fault.
+// * `situations`: which situations worth testing occurred. `answers`: those that show in what clients were answered.
+// * `compare`: the same schedule and script for several systems.
+// * `system`: the systems by name.
+// * `life`, `operations`: what requests were doing at each instant, and the operations of a run as such.
+// * `repeat`: the same run under other circumstances.
 
 mod answers;
+#[doc(hidden)]
 pub mod compare;
 mod fault_spans;
 mod figures;
+#[doc(hidden)]
 pub mod judge;
+#[doc(hidden)]
 pub mod life;
 mod majorities;
+#[doc(hidden)]
 pub mod operations;
 mod outages;
 mod outcome;
+#[doc(hidden)]
 pub mod plan;
+#[doc(hidden)]
 pub mod repeat;
 mod situations;
 mod subject;
+#[doc(hidden)]
 pub mod system;
+#[doc(hidden)]
 pub mod vacuity;
 
+#[doc(inline)]
 pub use compare::{Comparison, Difference, compare, compare_while};
 pub use outcome::{Availability, Counters, Liveness, Outage, Outcome, Run, Served, Verdict};
+#[doc(hidden)]
 pub use plan::{Plan, deployment, plan};
-pub use subject::{Judge, Judged, Options, Subject};
+pub use subject::Options;
+#[doc(hidden)]
+pub use subject::{Judge, Judged, Subject};
+#[doc(inline)]
 pub use system::{System, SystemError};
+#[doc(inline)]
 pub use vacuity::{Reason, ReasonKind};
 
 pub use crate::sim::Simulator;

@@ -271,7 +271,7 @@ impl Outcome {
     }
 
     /// Whether the run tested enough for the absence of a violation to count.
-    pub fn is_conclusive(&self) -> bool {
+    pub(crate) fn is_conclusive(&self) -> bool {
         self.inconclusive.is_empty()
     }
 

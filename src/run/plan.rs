@@ -8,7 +8,7 @@ use crate::systems::{Deployment, SiteNodes};
 use std::time::Duration;
 
 /// How many maximum election time-outs the system may take to serve every client after the last fault.
-pub const LIVENESS_ELECTIONS: u64 = 10;
+pub(crate) const LIVENESS_ELECTIONS: u64 = 10;
 
 /// Everything that determines a run, with all generated parts filled in.
 #[derive(Debug, Clone)]

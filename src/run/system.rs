@@ -102,7 +102,7 @@ struct Registered {
 }
 
 /// The system that a name with a command line in it stands for; `None`: it is no such name.
-pub type ByCommand = fn(&str) -> Option<Result<System, SystemError>>;
+pub(crate) type ByCommand = fn(&str) -> Option<Result<System, SystemError>>;
 
 static REGISTERED: RwLock<Registered> = RwLock::new(Registered { systems: Vec::new(), by_command: None });
 

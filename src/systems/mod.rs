@@ -10,15 +10,23 @@
 //! * [`runtime`]: time, tasks and randomness for engines that ask for a runtime.
 //! * [`storage`]: shared by the systems that keep their data on a disk.
 
+#[doc(hidden)]
 pub mod dual_primary;
+#[doc(hidden)]
 pub mod message;
+#[doc(hidden)]
 pub mod observer;
+#[doc(hidden)]
 pub mod primary_backup;
+#[doc(hidden)]
 pub mod protocol;
+#[doc(hidden)]
 pub mod quorum;
 #[cfg(feature = "openraft")]
 pub mod raft;
+#[doc(hidden)]
 pub mod runtime;
+#[doc(hidden)]
 pub mod storage;
 
 use crate::host::Host;

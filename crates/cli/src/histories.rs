@@ -10,7 +10,7 @@ use std::io::{BufReader, Cursor, Read, stdin};
 
 /// The forms that can be asked for by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Form {
+pub(crate) enum Form {
     /// JSON: schism's lines, events, or porcupine's operations.
     Json,
     /// EDN: Jepsen's events, or porcupine's key-value text.

@@ -23,7 +23,7 @@ impl Interrupt {
     }
 
     /// Ignores signals that are meant for the parent: a terminal sends Ctrl-C to all processes of a command.
-    pub fn leave_to_parent() -> Result<(), Failure> {
+    pub(crate) fn leave_to_parent() -> Result<(), Failure> {
         for signal in [SIGINT, SIGTERM] {
             flag::register(signal, Arc::new(AtomicBool::new(false)))?;
         }

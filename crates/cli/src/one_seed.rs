@@ -34,7 +34,7 @@ impl OneSeed {
     }
 
     /// The same, given the recorded seed, if there is one.
-    pub fn or_recorded(self, recorded: Option<u64>) -> u64 {
+    pub(crate) fn or_recorded(self, recorded: Option<u64>) -> u64 {
         self.named().or(recorded).unwrap_or(self.seed)
     }
 }

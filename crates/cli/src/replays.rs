@@ -12,7 +12,12 @@ use std::path::{Path, PathBuf};
 /// Replays files and what is in folders. What has diverged is written anew if that is asked for.
 ///
 /// The exit code is 0 if all end as recorded, 1 if any ends in another way, 65 if any cannot be read.
-pub(crate) fn replay(paths: &[PathBuf], options: &Options, refresh: bool, terminal: &mut Terminal) -> Result<Exit, Failure> {
+pub(crate) fn replay(
+    paths: &[PathBuf],
+    options: &Options,
+    refresh: bool,
+    terminal: &mut Terminal,
+) -> Result<Exit, Failure> {
     let mut totals = ReplayTotals::default();
     for path in paths {
         for file in files(path)? {

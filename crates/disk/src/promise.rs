@@ -25,7 +25,7 @@ pub enum Promise {
 
 impl Promise {
     /// Of bytes that no journal makes durable.
-    pub const UNTIED: u64 = u64::MAX;
+    pub(crate) const UNTIED: u64 = u64::MAX;
     /// How old the journal gets, and written bytes.
     const COMMIT: Duration = Duration::from_secs(5);
     const WRITE_BACK: Duration = Duration::from_secs(30);

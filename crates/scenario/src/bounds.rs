@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 /// Bytes of a file.
-pub const FILE_BYTES: u64 = 16 << 20;
+pub(crate) const FILE_BYTES: u64 = 16 << 20;
 /// Values in a file: numbers, texts, lists. Each takes a hundred times the memory of its text.
 pub const VALUES: usize = 1_500_000;
 /// Operations, planned or recorded.
@@ -17,7 +17,7 @@ pub const KEYS: u32 = 100_000;
 /// Clients in all. Each waiting client takes some 70 KB, events included.
 pub const CLIENTS: usize = 10_000;
 /// Clients times keys: every client goes through all keys in its own order.
-pub const CLIENT_KEYS: u64 = 10_000_000;
+pub(crate) const CLIENT_KEYS: u64 = 10_000_000;
 /// Faults, written by hand or recorded.
 pub const FAULTS: usize = 2_000;
 /// Times that flapping links go up or down, in all.
@@ -25,9 +25,9 @@ pub const FLAPS: u64 = 100_000;
 /// Characters of a name.
 pub const NAME: usize = 64;
 /// Characters of what a client or a key is called in pictures.
-pub const CALLED: usize = 24;
+pub(crate) const CALLED: usize = 24;
 /// Characters of a title.
-pub const TITLE: usize = 200;
+pub(crate) const TITLE: usize = 200;
 
 /// The text of a file, if it is no longer than a scenario may be. Of a file without an end only that much is read.
 ///

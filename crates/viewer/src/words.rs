@@ -139,7 +139,7 @@ fn misread(kept: Kept, has_found: bool) -> &'static str {
 
 /// A piece of what [`words`] gives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Piece<'a> {
+pub(crate) enum Piece<'a> {
     /// Words.
     Text(&'a str),
     /// The field of this path, in a form, or as it is.
@@ -152,7 +152,7 @@ pub enum Piece<'a> {
 }
 
 /// The pieces of words, in order.
-pub fn pieces(words: &str) -> impl Iterator<Item = Piece<'_>> {
+pub(crate) fn pieces(words: &str) -> impl Iterator<Item = Piece<'_>> {
     words.split(['{', '}']).enumerate().map(|(at, piece)| match piece.split_once(':') {
         // Words and fields alternate.
         _ if at % 2 == 0 => Piece::Text(piece),

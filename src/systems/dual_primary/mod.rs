@@ -36,7 +36,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 /// A dual-primary cluster. It owns the nodes' disks.
-pub struct DualPrimaryCluster {
+pub(crate) struct DualPrimaryCluster {
     layout: Arc<Layout>,
     disks: BTreeMap<HostId, Arc<Mutex<Disk>>>,
 }
@@ -46,7 +46,7 @@ impl DualPrimaryCluster {
     ///
     /// # Panics
     /// If every site is a witness: no key would have a home.
-    pub fn new(deployment: &Deployment) -> DualPrimaryCluster {
+    pub(crate) fn new(deployment: &Deployment) -> DualPrimaryCluster {
         let layout = Arc::new(Layout::new(deployment));
         let disk = |node| (node, Arc::new(Mutex::new(Disk::blank(&layout))));
         DualPrimaryCluster { disks: deployment.nodes().map(disk).collect(), layout }

@@ -65,7 +65,7 @@ pub struct Record {
 
 /// A session's last command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Last {
+pub(crate) struct Last {
     /// Its number and outcome.
     pub session: Session,
     /// The key it was about.
@@ -211,7 +211,7 @@ impl Replica {
     }
 
     /// The disk row that holds the progress.
-    pub fn progress_row(&self) -> Change {
+    pub(crate) fn progress_row(&self) -> Change {
         Change::set(&Row::Progress, &self.progress)
     }
 }

@@ -115,7 +115,7 @@ impl Tenure {
 
     /// The grants that now last longer by `step_ns` than what was returned of them last: from whom, and until when, both later by
     /// `late_ns`, since the primary looks at a clock that is so much behind.
-    pub fn prolonged(&mut self, step_ns: u64, late_ns: u64) -> Vec<(HostId, u64)> {
+    pub(crate) fn prolonged(&mut self, step_ns: u64, late_ns: u64) -> Vec<(HostId, u64)> {
         let longer = |(backup, known): (&HostId, &mut Backup)| {
             let until_ns = known.granted_until_ns + late_ns;
             let is_longer = known.granted_until_ns > 0 && until_ns >= known.recorded_until_ns + step_ns;
@@ -138,12 +138,12 @@ impl Tenure {
     }
 
     /// How many updates every backup holds durably.
-    pub fn held_by_all(&self) -> u64 {
+    pub(crate) fn held_by_all(&self) -> u64 {
         self.backups.values().map(|backup| backup.acked).chain([self.durable]).min().unwrap_or(0)
     }
 
     /// How many updates a majority holds durably.
-    pub fn held_by_majority(&self) -> u64 {
+    pub(crate) fn held_by_majority(&self) -> u64 {
         self.held_by(self.majority())
     }
 
@@ -161,7 +161,7 @@ impl Tenure {
 
     /// When the majority's grant of the lease ends, by this node's clock. The primary itself grants it as long as it is
     /// one.
-    pub fn leased_until_ns(&self) -> u64 {
+    pub(crate) fn leased_until_ns(&self) -> u64 {
         let grants = self.backups.values().map(|backup| backup.granted_until_ns).chain([u64::MAX]);
         let mut grants: Vec<u64> = grants.collect();
         grants.sort_unstable();

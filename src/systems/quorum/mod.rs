@@ -54,14 +54,14 @@ struct Setup {
 }
 
 /// A cluster of equals.
-pub struct QuorumCluster {
+pub(crate) struct QuorumCluster {
     setup: Rc<Setup>,
     states: States<Replica>,
 }
 
 impl QuorumCluster {
     /// A fresh cluster.
-    pub fn new(deployment: &Deployment) -> QuorumCluster {
+    pub(crate) fn new(deployment: &Deployment) -> QuorumCluster {
         QuorumCluster::with_rules(deployment, Rules { awaits_repair: true })
     }
 

@@ -17,18 +17,28 @@
 //! * [`faulty`]: faults around any `RaftLogStorage`.
 
 pub mod chaos;
+#[doc(hidden)]
 pub mod durable;
 pub mod faulty;
+#[doc(hidden)]
 pub mod fence;
+#[doc(hidden)]
 pub mod log_store;
+#[doc(hidden)]
 pub mod members;
+#[doc(hidden)]
 pub mod network;
+#[doc(hidden)]
 pub mod node;
 pub mod observe;
 pub mod runtime;
+#[doc(hidden)]
 pub mod service;
+#[doc(hidden)]
 pub mod sessions;
+#[doc(hidden)]
 pub mod state_machine;
+#[doc(hidden)]
 pub mod types;
 
 use super::protocol;

@@ -19,7 +19,7 @@ const WRITTEN_AT_ONCE: usize = 64;
 ///
 /// # Errors
 /// When the snapshot cannot be decoded.
-pub fn restore(disk: &Mutex<Disk>) -> Result<Machine, postcard::Error> {
+pub(crate) fn restore(disk: &Mutex<Disk>) -> Result<Machine, postcard::Error> {
     let snapshot = lock(disk).snapshot.clone();
     snapshot.map_or_else(|| Ok(Machine::default()), |snapshot| snapshot.machine())
 }

@@ -192,7 +192,7 @@ impl Database {
     }
 
     /// Whether the device can be used now, by this process.
-    pub fn is_usable(&self) -> bool {
+    pub(crate) fn is_usable(&self) -> bool {
         lock(&self.state).device.len().is_ok()
     }
 

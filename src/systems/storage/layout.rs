@@ -100,7 +100,7 @@ pub fn load<E: Engine>(database: &Database) -> Result<(Disk<E>, Machine<E>), Ope
 ///
 /// # Errors
 /// As [`load`].
-pub fn load_end<E: Engine>(database: &Database) -> Result<(Disk<E>, Machine<E>), OpenError> {
+pub(crate) fn load_end<E: Engine>(database: &Database) -> Result<(Disk<E>, Machine<E>), OpenError> {
     read(database, false)
 }
 

@@ -36,7 +36,7 @@ impl Encoded {
     ///
     /// # Errors
     /// When it is of another type.
-    pub fn open<T: DeserializeOwned>(&self, name: &str) -> Result<T, OpenError> {
+    pub(crate) fn open<T: DeserializeOwned>(&self, name: &str) -> Result<T, OpenError> {
         decoded(name, &self.0)
     }
 }
@@ -45,7 +45,7 @@ impl Encoded {
 ///
 /// # Errors
 /// When it is of another type.
-pub fn decoded<T: DeserializeOwned>(row: impl Display, bytes: &[u8]) -> Result<T, OpenError> {
+pub(crate) fn decoded<T: DeserializeOwned>(row: impl Display, bytes: &[u8]) -> Result<T, OpenError> {
     postcard::from_bytes(bytes).map_err(|_| OpenError::Damaged { part: format!("the row `{row}`") })
 }
 

@@ -32,18 +32,18 @@ pub trait State: Default + 'static {
 pub type Shared<S> = Rc<RefCell<S>>;
 
 /// The state of each node's latest process.
-pub struct States<S> {
+pub(crate) struct States<S> {
     latest: BTreeMap<HostId, Rc<RefCell<Shared<S>>>>,
 }
 
 impl<S: State> States<S> {
     /// The states of these nodes before any process has run.
-    pub fn new(nodes: &[HostId]) -> States<S> {
+    pub(crate) fn new(nodes: &[HostId]) -> States<S> {
         States { latest: nodes.iter().map(|node| (*node, Rc::default())).collect() }
     }
 
     /// A process that keeps rows of this format and runs the node that `node` makes of its database and state.
-    pub fn process<N: Node>(
+    pub(crate) fn process<N: Node>(
         &self,
         host: Host,
         format: &'static str,
@@ -59,7 +59,7 @@ impl<S: State> States<S> {
     }
 
     /// The key-value map of a node at this moment, whether its process runs or not.
-    pub fn values(&self, node: HostId) -> BTreeMap<Key, Value> {
+    pub(crate) fn values(&self, node: HostId) -> BTreeMap<Key, Value> {
         let state = self.latest[&node].borrow().clone();
         state.borrow().values()
     }

@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 /// One phone holds one connection while it waits for news, and another when it buys. No address can take a great part of them.
-pub(crate) const CONNECTIONS: Connections = Connections { most: 500, most_from_one: 100, lasting: Duration::from_secs(40) };
+pub(crate) const CONNECTIONS: Connections =
+    Connections { most: 500, most_from_one: 100, lasting: Duration::from_secs(40) };
 /// The longest that a phone has to say, in bytes.
 const REQUEST_BYTES: usize = 256;
 /// Who tries codes has to be patient.

@@ -40,7 +40,7 @@ struct Address {
 
 impl Lab {
     /// Serves until the process is ended.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let jobs = self.jobs.count();
         runtime.block_on(async {

@@ -85,7 +85,7 @@ enum Also {
 
 impl Lesson {
     /// Tells, asks, and shows what happened.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         match &self.also {
             Some(Also::List) => return catalogue::list(terminal),
             Some(Also::Grade(grade)) => return grade.run(terminal),

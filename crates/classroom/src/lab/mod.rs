@@ -84,7 +84,7 @@ pub enum Question {
 
 impl Question {
     /// Whether something must run for an answer.
-    pub fn is_run(&self) -> bool {
+    pub(crate) fn is_run(&self) -> bool {
         !matches!(self, Question::Catalogue | Question::Plan { .. } | Question::Lessons)
     }
 }
@@ -176,12 +176,12 @@ pub(crate) fn asked(question: &str) -> Result<Question, String> {
 
 /// As [`answer`], as long as `is_wanted` says so: a run calls it before each of its steps, and ends in a refusal if
 /// not.
-pub fn answer_while(question: &Question, is_wanted: &dyn Fn() -> bool) -> String {
+pub(crate) fn answer_while(question: &Question, is_wanted: &dyn Fn() -> bool) -> String {
     reply(question, is_wanted).unwrap_or_else(|error| refusal(&error.to_string()))
 }
 
 /// The answer to a question that cannot be answered.
-pub fn refusal(message: &str) -> String {
+pub(crate) fn refusal(message: &str) -> String {
     json::line("refused", Refused { message })
 }
 

@@ -34,7 +34,7 @@ mod limits {
 
 /// The longest question in bytes: two settings (a fork names its origin too), each a scenario file in explicit form with
 /// as many operations, acts and faults as are allowed, and a story of some length.
-pub const QUESTION_BYTES: usize =
+pub(crate) const QUESTION_BYTES: usize =
     2 * (64 * (limits::OPERATIONS as usize + limits::MESSAGE_FAULTS) + 512 * limits::FAULTS + (64 << 10));
 
 /// How the name of an edited scenario ends.
@@ -68,7 +68,7 @@ pub struct Setting {
 /// Somebody wants a seat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Purchase {
+pub(crate) struct Purchase {
     /// When, in simulated milliseconds.
     at_ms: u64,
     /// Who.
@@ -110,7 +110,7 @@ impl Setting {
     }
 
     /// Whether it is more than the name of a scenario.
-    pub fn is_changed(&self) -> bool {
+    pub(crate) fn is_changed(&self) -> bool {
         self.toml.is_some() || self.is_edited()
     }
 

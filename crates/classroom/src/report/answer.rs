@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// An answer as a student hands it in.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct HandedIn {
+pub(crate) struct HandedIn {
     schema: u32,
     kind: String,
     /// The lesson's name.
@@ -30,7 +30,7 @@ pub struct HandedIn {
 
 impl HandedIn {
     /// The answer of a student, sealed.
-    pub fn new(story: &StoryFile, student: &str, seed: u64, answer: Vec<String>, digest: Digest) -> HandedIn {
+    pub(crate) fn new(story: &StoryFile, student: &str, seed: u64, answer: Vec<String>, digest: Digest) -> HandedIn {
         let mut handed_in = HandedIn {
             schema: json::SCHEMA,
             kind: "answer".into(),
@@ -47,13 +47,13 @@ impl HandedIn {
     }
 
     /// The seal that belongs to what it says.
-    pub fn sealed(&self) -> Digest {
+    pub(crate) fn sealed(&self) -> Digest {
         let content = (&self.lesson, self.lesson_version, &self.student, self.seed, &self.answer, self.digest);
         digest::of(&("schism answer", self.schema, &self.kind, content))
     }
 
     /// The name of its file.
-    pub fn file_name(&self) -> String {
+    pub(crate) fn file_name(&self) -> String {
         file_name(&self.student, &self.lesson)
     }
 
@@ -61,7 +61,7 @@ impl HandedIn {
     ///
     /// # Panics
     /// Never: an answer is plain data.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         serde_json::to_string_pretty(self).expect("an answer is plain data") + "\n"
     }
 }
@@ -79,7 +79,7 @@ pub(crate) fn student(text: &str) -> Result<String, String> {
 }
 
 /// The name of the file with a student's answer to a lesson.
-pub fn file_name(student: &str, lesson: &str) -> String {
+pub(crate) fn file_name(student: &str, lesson: &str) -> String {
     format!("{student}-{lesson}.json")
 }
 

@@ -34,7 +34,7 @@ impl Steps {
     ///
     /// # Errors
     /// If an inquiry or a letter does not exist, the inquiries take too long, or a step was skipped.
-    pub fn check(&self, case: &Case) -> Result<(Option<usize>, Option<usize>), Complaint> {
+    pub(crate) fn check(&self, case: &Case) -> Result<(Option<usize>, Option<usize>), Complaint> {
         case.minutes_for(&self.asked)?;
         let index = |text: &Option<String>, choices| text.as_deref().map(|text| chosen(text, choices)).transpose();
         let (cause, cure) = (index(&self.cause, case.causes.len())?, index(&self.cure, case.cure.choices.len())?);
@@ -47,7 +47,7 @@ impl Steps {
     }
 
     /// The command line that takes these steps.
-    pub fn command(&self, case: &str, seed: u64) -> String {
+    pub(crate) fn command(&self, case: &str, seed: u64) -> String {
         let asked = self.asked.iter().map(usize::to_string).reduce(|list, number| format!("{list},{number}"));
         let options = [("ask", &asked), ("cause", &self.cause), ("cure", &self.cure)];
         let given = options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
@@ -57,7 +57,7 @@ impl Steps {
 
 /// The part of a case that a student has uncovered.
 #[derive(Debug, Serialize)]
-pub struct CaseView<'a> {
+pub(crate) struct CaseView<'a> {
     #[serde(skip)]
     case: &'a Case,
     #[serde(skip)]
@@ -135,7 +135,7 @@ impl<'a> CaseView<'a> {
     ///
     /// # Errors
     /// As [`Case::open`].
-    pub fn open(case: &'a Case, seed: u64) -> Result<CaseView<'a>, RunError> {
+    pub(crate) fn open(case: &'a Case, seed: u64) -> Result<CaseView<'a>, RunError> {
         let opened = case.open(seed)?;
         let inquiries = case.inquiries.iter();
         Ok(CaseView {
@@ -161,7 +161,7 @@ impl<'a> CaseView<'a> {
     ///
     /// # Errors
     /// As [`Case::minutes_for`].
-    pub fn ask(&mut self, asked: &[usize]) -> Result<(), Complaint> {
+    pub(crate) fn ask(&mut self, asked: &[usize]) -> Result<(), Complaint> {
         self.used = self.case.minutes_for(asked)?;
         for index in asked.iter().map(|number| number - 1) {
             self.inquiries[index].finds = Some(self.opened.finds[index].sentence());
@@ -171,7 +171,7 @@ impl<'a> CaseView<'a> {
     }
 
     /// Grades the cause with this index, and uncovers the cures.
-    pub fn name_cause(&mut self, index: usize) {
+    pub(crate) fn name_cause(&mut self, index: usize) {
         let causes = &self.case.causes;
         self.cause = Some(Verdict::new(index, causes.iter().map(|cause| cause.right), &causes[index].because));
         let choices = self.case.cure.choices.iter().map(|choice| choice.text.as_str()).collect();
@@ -182,7 +182,7 @@ impl<'a> CaseView<'a> {
     ///
     /// # Errors
     /// As [`Case::try_cure`].
-    pub fn try_cure(&mut self, index: usize) -> Result<(), RunError> {
+    pub(crate) fn try_cure(&mut self, index: usize) -> Result<(), RunError> {
         let (case, cures) = (self.case, &self.case.cure.choices);
         let tried = case.try_cure(index, self.seed)?;
         let said: Vec<String> = tried.iter().flatten().map(|tried| tried.said(case.unit(&tried.claim))).collect();
@@ -197,7 +197,7 @@ impl<'a> CaseView<'a> {
     }
 
     /// The latest step as a line of `--format json`: the outcome of the cure, the verdict on the cause, or the evidence.
-    pub fn json(&self) -> String {
+    pub(crate) fn json(&self) -> String {
         let CaseView { case, seed, name, title, minutes, used, symptom, inquiries, causes, cause, .. } = self;
         match (&self.outcome, &self.cure) {
             (Some(Outcome { verdict, tried, digest, .. }), _) => line(
@@ -224,7 +224,7 @@ impl<'a> CaseView<'a> {
     }
 
     /// The latest step as text for a terminal.
-    pub fn text(&self, style: Style) -> String {
+    pub(crate) fn text(&self, style: Style) -> String {
         if let Some(Outcome { verdict, ran, moral, digest, .. }) = &self.outcome {
             let again = style.paint(Tone::Dim, &format!("seed {}, digest {digest}", self.seed));
             let (ran, moral) = (hang("   ", ran, 3), wrap(&moral.join(" "), WIDTH, 0));
@@ -245,7 +245,7 @@ impl<'a> CaseView<'a> {
     }
 
     /// The lines with the result of the inquiry with this number, from 1; none if it was not made.
-    pub fn finding(&self, number: usize) -> String {
+    pub(crate) fn finding(&self, number: usize) -> String {
         let Some(finds) = &self.inquiries[number - 1].finds else { return String::new() };
         let lives = if self.case.inquiries[number - 1].follow { self.opened.telling() } else { Vec::new() };
         let waterfalls: String = lives.into_iter().map(|life| waterfall(life, 8) + "\n").collect();

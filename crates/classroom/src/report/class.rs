@@ -13,7 +13,7 @@ const BINS: usize = 10;
 
 /// One file that was handed in.
 #[derive(Debug, Clone, PartialEq)]
-pub struct HandedIn {
+pub(crate) struct HandedIn {
     /// Who answered; `None`: the file does not say.
     pub student: Option<String>,
     /// Which lesson.
@@ -27,7 +27,7 @@ pub struct HandedIn {
 }
 
 /// The page of a class's answers to these lessons; `command` makes it again.
-pub fn page(lessons: &[&StoryFile], answers: &[HandedIn], command: &str) -> String {
+pub(crate) fn page(lessons: &[&StoryFile], answers: &[HandedIn], command: &str) -> String {
     let mut html = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src {}; img-src data:; \

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 /// A lesson up to its questions. It contains neither the claims nor the solutions.
 #[derive(Debug, Serialize)]
-pub struct Prompt<'a> {
+pub(crate) struct Prompt<'a> {
     name: &'a str,
     title: &'a str,
     version: u32,
@@ -26,7 +26,7 @@ pub struct Prompt<'a> {
 
 /// A question without its solution.
 #[derive(Debug, Serialize)]
-pub struct OpenQuestion<'a> {
+pub(crate) struct OpenQuestion<'a> {
     ask: &'a str,
     /// The unit of the number that is asked for; empty for a choice.
     unit: &'static str,
@@ -43,7 +43,7 @@ impl OpenQuestion<'_> {
 
 impl<'a> Prompt<'a> {
     /// The prompt of a story. `compared` must include the variant whose evidence is shown.
-    pub fn new(story: &'a StoryFile, compared: &Comparison) -> Prompt<'a> {
+    pub(crate) fn new(story: &'a StoryFile, compared: &Comparison) -> Prompt<'a> {
         let shown = compared.runs.iter().filter(|run| run.setup.variant == story.lesson.evidence);
         Prompt {
             name: &story.name,
@@ -56,7 +56,7 @@ impl<'a> Prompt<'a> {
     }
 
     /// The evidence and the questions for a terminal, which shows the setting before anything runs.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let tables = self.evidence.iter().map(|chart| format!("\n{}\n", table(&chart.table)));
         let questions = (1..).zip(&self.questions).map(|(number, OpenQuestion { ask, choices, .. })| {
             format!("\n{}\n{}", wrap(&format!("{number}. {ask}"), WIDTH, 3), lettered(choices, ""))
@@ -67,7 +67,7 @@ impl<'a> Prompt<'a> {
 
 /// A graded answer, with the solutions and the moral.
 #[derive(Debug, Serialize)]
-pub struct Review<'a> {
+pub(crate) struct Review<'a> {
     #[serde(skip)]
     questions: &'a [Question],
     name: &'a str,
@@ -90,7 +90,7 @@ pub struct Review<'a> {
 
 impl<'a> Review<'a> {
     /// Grades one answer per question by the runs of all variants. Without an answer it has only the solutions.
-    pub fn new(story: &'a StoryFile, compared: &Comparison, answer: Option<&[String]>) -> Review<'a> {
+    pub(crate) fn new(story: &'a StoryFile, compared: &Comparison, answer: Option<&[String]>) -> Review<'a> {
         let questions = &story.lesson.questions;
         let judged = grade(&story.lesson, answer.unwrap_or(&vec![String::new(); questions.len()]), &compared.claims);
         let reasons = |question: &'a Question| question.choices.iter().map(|choice| choice.because.as_str()).collect();
@@ -111,7 +111,7 @@ impl<'a> Review<'a> {
     }
 
     /// The grades with their reasons, and the moral, for a terminal.
-    pub fn text(&self, style: Style) -> String {
+    pub(crate) fn text(&self, style: Style) -> String {
         let mut text = String::new();
         for (index, Judged { answer, right, solution, because, .. }) in self.judged.iter().enumerate() {
             let given = format!("{answer} {}", self.questions[index].unit());
@@ -132,7 +132,7 @@ impl<'a> Review<'a> {
 
 /// The runs of all variants, as pages draw them.
 #[derive(Debug, Serialize)]
-pub struct Runs<'a> {
+pub(crate) struct Runs<'a> {
     claims: &'a [Claim],
     variants: Vec<VariantRun>,
     /// When the longest run ends, in simulated microseconds.
@@ -153,7 +153,7 @@ impl<'a> Runs<'a> {
     ///
     /// # Panics
     /// If they are not runs of this story.
-    pub fn new(story: &StoryFile, compared: &'a Comparison) -> Runs<'a> {
+    pub(crate) fn new(story: &StoryFile, compared: &'a Comparison) -> Runs<'a> {
         let shown = |run: &StoryRun| {
             let variant = story.model.variant(run.setup.variant).expect("it was run");
             let evidence = run.observed.evidence.iter().map(Chart::of).collect();

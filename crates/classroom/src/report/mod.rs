@@ -6,7 +6,7 @@
 
 pub mod answer;
 pub mod case;
-pub mod class;
+pub(crate) mod class;
 pub mod drawn;
 pub mod lesson;
 pub mod page;

@@ -9,7 +9,7 @@ use schism_viewer::style::{Style, Tone, WIDTH, hang, wrap};
 const LABEL: usize = 34;
 
 /// All about the runs of a story as text: the claims, what they rest on, and the evidence of every variant.
-pub fn details(file: &StoryFile, compared: &Comparison) -> String {
+pub(crate) fn details(file: &StoryFile, compared: &Comparison) -> String {
     let title = format!("{}, seed {}: {}", file.name, compared.seed, file.title);
     let mut text =
         vec![wrap(&title, WIDTH, 2), claims(file, &compared.claims, Style::PLAIN), String::new(), basis(file)];
@@ -28,7 +28,7 @@ pub fn details(file: &StoryFile, compared: &Comparison) -> String {
 }
 
 /// What the predictions of a story assume, and what of it is modelled.
-pub fn basis(file: &StoryFile) -> String {
+pub(crate) fn basis(file: &StoryFile) -> String {
     let bulleted = |text: &str| hang("  * ", text, 4);
     let mut text = vec!["Assumed:".to_owned()];
     text.extend(file.model.assumptions().iter().map(|assumed| bulleted(assumed)));
@@ -83,7 +83,7 @@ fn line(claim: &Claim, style: Style) -> String {
 }
 
 /// The paragraphs of a text, each in one line.
-pub fn paragraphs(text: &str) -> Vec<String> {
+pub(crate) fn paragraphs(text: &str) -> Vec<String> {
     let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     text.split("\n\n").map(one_line).filter(|text| !text.is_empty()).collect()
 }
@@ -94,7 +94,7 @@ pub(super) fn wrapped(paragraphs: &[String]) -> String {
 }
 
 /// The title of a lesson or a case, and its first paragraphs.
-pub fn introduction(name: &str, title: &str, text: &[String], style: Style) -> String {
+pub(crate) fn introduction(name: &str, title: &str, text: &[String], style: Style) -> String {
     format!("{}\n{}", style.paint(Tone::Strong, &wrap(&format!("{name}: {title}"), WIDTH, 2)), wrapped(text))
 }
 
@@ -113,7 +113,7 @@ pub(super) fn lettered(choices: &[&str], skipped: &str) -> String {
 }
 
 /// A table of evidence.
-pub fn table(table: &Table) -> String {
+pub(crate) fn table(table: &Table) -> String {
     let cells = |at: usize| table.rows.iter().map(move |row| row[at].as_str());
     let widths: Vec<usize> = (0..table.header.len())
         .map(|at| cells(at).map(|cell| cell.chars().count()).max().unwrap_or(0).max(table.header[at].chars().count()))

@@ -110,7 +110,7 @@ pub struct Mimic {
 
 /// A sentence with the measurement in it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Known {
+pub(crate) struct Known {
     /// The text, in which `{}` stands for the value.
     pub text: String,
     /// The value and its unit.
@@ -119,7 +119,7 @@ pub struct Known {
 
 /// The run that a case is.
 #[derive(Debug, Clone)]
-pub struct Opened {
+pub(crate) struct Opened {
     /// The first evidence.
     pub symptom: Known,
     /// What each inquiry finds, in order.
@@ -149,7 +149,7 @@ pub fn case(name: &str) -> Option<Case> {
 }
 
 /// The names of all cases.
-pub fn names() -> Vec<&'static str> {
+pub(crate) fn names() -> Vec<&'static str> {
     CASES.iter().map(|(name, _)| *name).collect()
 }
 
@@ -161,7 +161,7 @@ fn read(name: &str, text: &str) -> Case {
 
 impl Known {
     /// The text with the value filled in.
-    pub fn sentence(&self) -> String {
+    pub(crate) fn sentence(&self) -> String {
         let value = self.value.map_or(String::new(), |(value, unit)| quantity(value, unit));
         self.text.replace("{}", value.trim_end())
     }
@@ -169,7 +169,7 @@ impl Known {
 
 impl Opened {
     /// Of the requests that ended without being served the one that took longest, and of those that were served the median.
-    pub fn telling(&self) -> Vec<&Life> {
+    pub(crate) fn telling(&self) -> Vec<&Life> {
         let ended = self.lives.iter().filter(|life| life.ended_ns.is_some());
         let (mut served, mut unserved): (Vec<&Life>, Vec<&Life>) = ended.partition(|life| life.served == Some(true));
         served.sort_by_key(|life| (life.took_ns(), life.at_ns));
@@ -192,7 +192,7 @@ impl Case {
     ///
     /// # Errors
     /// If nothing was asked for.
-    pub fn may_name_a_cause(&self, asked: &[usize]) -> Result<(), Complaint> {
+    pub(crate) fn may_name_a_cause(&self, asked: &[usize]) -> Result<(), Complaint> {
         if asked.is_empty() {
             return Err(Complaint::new(
                 "you have asked for nothing yet",
@@ -219,7 +219,7 @@ impl Case {
     ///
     /// # Panics
     /// If code of the story panics, or its file does not fit: a test reads every case.
-    pub fn open(&self, seed: u64) -> Result<Opened, RunError> {
+    pub(crate) fn open(&self, seed: u64) -> Result<Opened, RunError> {
         let model = self.model();
         let variant = model.variant(&self.truth.variant).expect("a case names a variant of its story");
         let run = run_setup(&*model, model.setup(variant, seed))?;
@@ -248,7 +248,7 @@ impl Case {
     ///
     /// # Panics
     /// As [`open`](Case::open).
-    pub fn try_cure(&self, choice: usize, seed: u64) -> Result<Option<Vec<Tried>>, RunError> {
+    pub(crate) fn try_cure(&self, choice: usize, seed: u64) -> Result<Option<Vec<Tried>>, RunError> {
         trial::play(&*self.model(), &self.cure, &self.cure.choices[choice], seed)
     }
 
@@ -256,7 +256,7 @@ impl Case {
     ///
     /// # Errors
     /// If there is no such inquiry, or they take longer than there is time.
-    pub fn minutes_for(&self, asked: &[usize]) -> Result<u32, Complaint> {
+    pub(crate) fn minutes_for(&self, asked: &[usize]) -> Result<u32, Complaint> {
         let mut minutes = 0;
         for number in asked {
             let inquiry = number.checked_sub(1).and_then(|index| self.inquiries.get(index));

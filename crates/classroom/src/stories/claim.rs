@@ -51,7 +51,7 @@ pub struct Measurement {
 
 impl Measurement {
     /// A value of what is claimed.
-    pub fn new(claim: &'static str, value: f64) -> Measurement {
+    pub(crate) fn new(claim: &'static str, value: f64) -> Measurement {
         Measurement { claim, value }
     }
 }
@@ -97,17 +97,17 @@ pub fn join(predictions: &[Prediction], variant: &str, measured: &[Measurement])
 }
 
 /// Whether something of this name is predicted, of any variant.
-pub fn is_claimed(predictions: &[Prediction], claim: &str) -> bool {
+pub(crate) fn is_claimed(predictions: &[Prediction], claim: &str) -> bool {
     predictions.iter().any(|known| known.claim == claim)
 }
 
 /// What a claim says that is so or not; `None`: it is about a quantity.
-pub fn yes_or_no(claim: &str) -> Option<&str> {
+pub(crate) fn yes_or_no(claim: &str) -> Option<&str> {
     Some(claim.strip_suffix(" (1: yes)")?.trim_end_matches(" certified"))
 }
 
 /// A value with as many decimals as three digits need.
-pub fn quantity(value: f64, unit: &str) -> String {
+pub(crate) fn quantity(value: f64, unit: &str) -> String {
     let decimals = match value.abs() {
         size if size >= 99.95 => 0,
         size if size >= 9.995 => 1,
@@ -144,7 +144,7 @@ impl Predictions {
 
 impl Prediction {
     /// How far a measurement may be off, in the prediction's unit.
-    pub fn half_width(&self) -> f64 {
+    pub(crate) fn half_width(&self) -> f64 {
         match self.tolerance {
             Tolerance::Share(share) => share * self.value.abs(),
             Tolerance::Within(width) => width,

@@ -119,7 +119,7 @@ fn joined(model: &dyn Model, seed: u64, runs: Vec<StoryRun>) -> Comparison {
 ///
 /// # Panics
 /// If code of the story panics.
-pub fn run_setup(model: &dyn Model, setup: Setup) -> Result<StoryRun, RunError> {
+pub(crate) fn run_setup(model: &dyn Model, setup: Setup) -> Result<StoryRun, RunError> {
     let observed = model.run(&setup)?;
     let mut hasher = Hasher::default();
     hasher.add(setup.variant);

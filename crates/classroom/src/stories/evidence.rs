@@ -26,7 +26,7 @@ impl Table {
     }
 
     /// Adds a row whose cells have different types.
-    pub fn cells(&mut self, cells: &[&dyn Display]) {
+    pub(crate) fn cells(&mut self, cells: &[&dyn Display]) {
         self.row(cells.iter().map(ToString::to_string));
     }
 }

@@ -34,7 +34,7 @@ fn own(story: &Listed) -> StoryFile {
 }
 
 /// Whether a TOML text is a story's and not a scenario's.
-pub fn is_story(text: &str) -> bool {
+pub(crate) fn is_story(text: &str) -> bool {
     // The reader reports a text that is too large.
     values(text) <= VALUES && DeTable::parse(text).is_ok_and(|root| root.get_ref().contains_key("model"))
 }

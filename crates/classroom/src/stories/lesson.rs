@@ -47,7 +47,7 @@ impl Lesson {
     ///
     /// # Errors
     /// If one cannot.
-    pub fn check(&self, model: &dyn Model) -> Result<(), Complaint> {
+    pub(crate) fn check(&self, model: &dyn Model) -> Result<(), Complaint> {
         if model.variant(&self.evidence).is_none() {
             let help = format!("allowed: {}", model.variant_names().join(", "));
             return Err(Complaint::new(format!("there is no variant `{}`", self.evidence), help));
@@ -109,7 +109,7 @@ impl Lesson {
     }
 
     /// Whether the choices have to be marked by runs, with [`Lesson::mark_by_runs`].
-    pub fn is_unmarked(&self) -> bool {
+    pub(crate) fn is_unmarked(&self) -> bool {
         !self.changed.is_empty()
     }
 
@@ -142,7 +142,7 @@ impl Lesson {
     ///
     /// # Errors
     /// If it does not answer each question with what can be chosen.
-    pub fn read(&self, text: &str) -> Result<Vec<String>, Complaint> {
+    pub(crate) fn read(&self, text: &str) -> Result<Vec<String>, Complaint> {
         let parts: Vec<String> = text.split(',').map(|part| part.trim().to_lowercase()).collect();
         if parts.len() != self.questions.len() {
             let help = format!("answer like this: {}", self.example());
@@ -193,7 +193,7 @@ pub fn grade(lesson: &Lesson, answer: &[String], claims: &[Claim]) -> Vec<Judged
 }
 
 /// How many answers are right.
-pub fn score(judged: &[Judged]) -> usize {
+pub(crate) fn score(judged: &[Judged]) -> usize {
     judged.iter().filter(|judged| judged.right).count()
 }
 

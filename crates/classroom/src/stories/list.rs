@@ -65,6 +65,6 @@ pub fn listed(name: &str) -> Option<&'static Listed> {
 }
 
 /// The names of all stories.
-pub fn names() -> Vec<&'static str> {
+pub(crate) fn names() -> Vec<&'static str> {
     STORIES.iter().map(|story| story.name).collect()
 }

@@ -17,7 +17,7 @@
 pub mod case;
 pub mod claim;
 pub mod compare;
-pub mod description;
+pub(crate) mod description;
 pub mod evidence;
 pub mod file;
 pub mod lesson;

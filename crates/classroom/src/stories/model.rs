@@ -69,10 +69,10 @@ pub struct Observed {
 }
 
 /// The name of a parameter and its allowed range.
-pub type Bound = (&'static str, RangeInclusive<f64>);
+pub(crate) type Bound = (&'static str, RangeInclusive<f64>);
 
 /// The name and the value of a quantity that the description of a story refers to.
-pub type Figure = (&'static str, f64);
+pub(crate) type Figure = (&'static str, f64);
 
 /// A story with its parameters: what a file of this folder implements for a struct of them, which is read once, from a file.
 ///
@@ -124,17 +124,17 @@ impl dyn Model + '_ {
     }
 
     /// A one-line description of a variant.
-    pub fn what(&self, variant: &Variant) -> String {
+    pub(crate) fn what(&self, variant: &Variant) -> String {
         self.render(&variant.what)
     }
 
     /// The conditions under which the predictions apply, with units.
-    pub fn assumptions(&self) -> Vec<String> {
+    pub(crate) fn assumptions(&self) -> Vec<String> {
         self.description().assumptions.iter().map(|text| self.render(text)).collect()
     }
 
     /// The effects that are modelled by a constant instead of being simulated.
-    pub fn modelled(&self) -> &'static [String] {
+    pub(crate) fn modelled(&self) -> &'static [String] {
         &self.description().modelled
     }
 
@@ -150,12 +150,12 @@ impl dyn Model + '_ {
     }
 
     /// The names of the variants.
-    pub fn variant_names(&self) -> Vec<&'static str> {
+    pub(crate) fn variant_names(&self) -> Vec<&'static str> {
         self.variants().iter().map(|variant| variant.name).collect()
     }
 
     /// The input of a variant's run under this seed.
-    pub fn setup(&self, variant: &Variant, seed: u64) -> Setup {
+    pub(crate) fn setup(&self, variant: &Variant, seed: u64) -> Setup {
         Setup { variant: variant.name, seed, load: self.load(seed), faults: self.faults() }
     }
 }

@@ -205,7 +205,7 @@ impl Question {
 ///
 /// # Errors
 /// If it is the letter of none.
-pub fn chosen(text: &str, choices: usize) -> Result<usize, Complaint> {
+pub(crate) fn chosen(text: &str, choices: usize) -> Result<usize, Complaint> {
     let text = text.trim().to_lowercase();
     let letters: Vec<String> = (0..choices).map(|index| letter(index).to_string()).collect();
     let wrong = || Complaint::new(format!("`{text}` is no choice"), format!("allowed: {}", letters.join(", ")));

@@ -27,7 +27,7 @@ pub struct Tried {
 
 impl Tried {
     /// What was found, and whether it is enough, in words; `unit` is that of the claim.
-    pub fn said(&self, unit: &str) -> String {
+    pub(crate) fn said(&self, unit: &str) -> String {
         let found = match (self.measured, yes_or_no(&self.claim)) {
             (None, _) => format!("{}: nothing was measured", self.claim),
             (Some(value), None) => format!("{}: {}", self.claim, quantity(value, unit).trim_end()),
@@ -44,7 +44,7 @@ impl Tried {
 ///
 /// # Errors
 /// If one does neither.
-pub fn check(model: &dyn Model, question: &Question) -> Result<(), Complaint> {
+pub(crate) fn check(model: &dyn Model, question: &Question) -> Result<(), Complaint> {
     if question.trials.is_empty() {
         return match question.choices.iter().any(|choice| choice.plays.is_some()) {
             true => Err(Complaint::new("a choice `plays`, and nothing is asked of its run", "give `trials`")),

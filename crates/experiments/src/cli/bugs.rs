@@ -58,7 +58,7 @@ pub struct Bugs {
 
 impl Bugs {
     /// Hunts, shrinks, runs the clean system, prints.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let bugs: Vec<Bug> = match (self.names.is_empty(), self.untuned) {
             (false, _) => self.names.clone(),
             (_, true) => Bug::UNTUNED.to_vec(),

@@ -98,7 +98,7 @@ struct Summary<'a> {
 
 impl Hunt {
     /// Searches, writes what fails, prints what was reached.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let (scenarios, system) = self.subject()?;
         let name = title(&scenarios);
         let (seed, options) = (self.seed.seed, options(self.check_steps));

@@ -31,7 +31,7 @@ enum What {
 
 impl Museum {
     /// Prints the list, or one exhibit.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         match &self.what {
             What::List => {
                 let exhibits = museum::exhibits();

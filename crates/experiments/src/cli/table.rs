@@ -33,7 +33,7 @@ pub struct TableOf {
 
 impl TableOf {
     /// Makes every run, and prints the table.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         let (plan, scenarios) =
             Plan::read(&self.file).map_err(|error| Failure::input(format!("{}: {error}", self.file.display())))?;
         let seeds = self.seeds.unwrap_or(Seeds::first(plan.seeds.max(1)));

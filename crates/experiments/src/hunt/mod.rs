@@ -194,7 +194,12 @@ impl Search {
 
     /// Runs batch after batch, and hands each run in which a check or the harness failed to `each`, in order; until `goes_on`,
     /// which is asked before each batch, says no, or `each` does.
-    pub(crate) fn run(&mut self, pool: &Pool, mut goes_on: impl FnMut(&Progress) -> bool, mut each: impl FnMut(News) -> bool) {
+    pub(crate) fn run(
+        &mut self,
+        pool: &Pool,
+        mut goes_on: impl FnMut(&Progress) -> bool,
+        mut each: impl FnMut(News) -> bool,
+    ) {
         let mut wanted = true;
         while wanted && goes_on(&self.progress) {
             let candidates: Vec<Candidate> =

@@ -10,7 +10,7 @@ mod engines;
 pub mod planted;
 #[cfg(feature = "openraft-0-10")]
 mod raft_0_10;
-pub mod rules;
+pub(crate) mod rules;
 mod transplants;
 
 use schism::run::System;
@@ -29,7 +29,7 @@ macro_rules! systems {
         });)*
 
         /// The store on each of the other engines.
-        pub const ENGINES: &[System] = &[$(#[cfg(feature = $feature)] $system),*];
+        pub(crate) const ENGINES: &[System] = &[$(#[cfg(feature = $feature)] $system),*];
     };
 }
 

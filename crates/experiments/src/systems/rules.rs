@@ -10,7 +10,7 @@ use schism::systems::storage::write_queue::Failures;
 
 /// What a node does before it answers a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reads {
+pub(crate) enum Reads {
     /// ReadIndex: a majority confirms that it leads.
     Confirmed,
     /// Nothing: it believes that it leads.
@@ -18,7 +18,7 @@ pub enum Reads {
 }
 
 /// The rules of a node.
-pub struct Rules<E: Engine> {
+pub(crate) struct Rules<E: Engine> {
     /// Opens the database on a host's disk.
     pub open: fn(&Host) -> Result<Database, OpenError>,
     /// What a process remembers of what it found there.

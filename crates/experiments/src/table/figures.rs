@@ -67,7 +67,7 @@ impl Figure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
-pub enum Finding {
+pub(crate) enum Finding {
     /// A certified split-brain.
     Forks,
     /// An acknowledged write is gone.
@@ -82,7 +82,7 @@ pub enum Finding {
 
 impl Finding {
     /// What `run` shows; `None`: nothing failed.
-    pub fn of(run: &Run) -> Option<Finding> {
+    pub(crate) fn of(run: &Run) -> Option<Finding> {
         let outcome = &run.outcome;
         match () {
             () if written_in_vain(run, CheckName::SplitBrain) => Some(Finding::Forks),

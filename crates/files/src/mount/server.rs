@@ -38,7 +38,12 @@ impl Server {
     ///
     /// # Errors
     /// Those of the system call.
-    pub(crate) fn serve(&mut self, files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<Then, Errno> {
+    pub(crate) fn serve(
+        &mut self,
+        files: &mut Files,
+        request: &mut Request,
+        answer: &mut Answer,
+    ) -> Result<Then, Errno> {
         let id = request.id;
         match request.operation {
             Operation::Init => init(request, answer),

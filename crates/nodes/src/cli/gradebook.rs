@@ -107,7 +107,14 @@ impl Row {
     }
 
     /// A row without points, for a program that could not be tried.
-    pub(crate) fn without(step: &Step, trial: &Trial, part: Part, state: &'static str, why: &str, hand_in: &HandIn) -> Row {
+    pub(crate) fn without(
+        step: &Step,
+        trial: &Trial,
+        part: Part,
+        state: &'static str,
+        why: &str,
+        hand_in: &HandIn,
+    ) -> Row {
         let seeds = match part {
             Part::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
             Part::HeldOut => trial.held_out,

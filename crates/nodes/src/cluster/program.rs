@@ -50,7 +50,7 @@ impl Service {
     }
 
     /// All names.
-    pub fn names() -> Vec<&'static str> {
+    pub(crate) fn names() -> Vec<&'static str> {
         <Service as strum::VariantNames>::VARIANTS.to_vec()
     }
 }

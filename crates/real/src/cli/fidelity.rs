@@ -46,7 +46,7 @@ impl Fidelity {
     }
 
     /// Runs every pair, which takes as long as the scenarios last, and prints a table in Markdown.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         if !terminal.json {
             terminal.print(HEAD)?;
         }

@@ -58,7 +58,7 @@ struct Row<'a> {
 
 impl Power {
     /// Runs all, which takes some 20 s for each run, and prints a table in Markdown.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         if !terminal.json {
             terminal.print(HEAD)?;
         }

@@ -111,7 +111,7 @@ impl FromArgMatches for RealArgs {
 
 impl RealArgs {
     /// Runs, prints, and says whether it was as expected.
-    pub fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
         match self {
             RealArgs::One(one) => one.run(terminal),
             RealArgs::Other(Task::Compare(several)) => several.run(terminal),

@@ -84,7 +84,7 @@ pub struct Links(Vec<HostSet>);
 
 impl Links {
     /// Adds the links from each of these hosts to each of those. No host has a link to itself.
-    pub fn add(&mut self, from: HostSet, to: HostSet) {
+    pub(crate) fn add(&mut self, from: HostSet, to: HostSet) {
         for host in from.iter() {
             self.0[host.index()] = self.0[host.index()].union(to.minus(HostSet::one(host)));
         }
@@ -97,7 +97,7 @@ impl Links {
     }
 
     /// Each link, in order of (from, to).
-    pub fn iter(&self) -> impl Iterator<Item = (HostId, HostId)> + '_ {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (HostId, HostId)> + '_ {
         (0u16..).map(HostId).zip(&self.0).flat_map(|(from, row)| row.iter().map(move |to| (from, to)))
     }
 }

@@ -50,7 +50,7 @@ pub enum Holds {
 
 impl Field {
     /// The node or role that a fault targets.
-    pub const TARGET: Field = Field::new("target", Holds::NodeOrRole, "the node or role");
+    pub(crate) const TARGET: Field = Field::new("target", Holds::NodeOrRole, "the node or role");
 
     /// A field that must be given.
     pub const fn new(name: &'static str, holds: Holds, words: &'static str) -> Field {
@@ -58,7 +58,7 @@ impl Field {
     }
 
     /// A positive number, for example of milliseconds.
-    pub const fn positive(name: &'static str, words: &'static str) -> Field {
+    pub(crate) const fn positive(name: &'static str, words: &'static str) -> Field {
         Field::number(name, *UP_TO_A_DAY.start() as i64, *UP_TO_A_DAY.end() as i64, words)
     }
 

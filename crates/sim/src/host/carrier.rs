@@ -162,7 +162,7 @@ impl Due {
 }
 
 /// The links of a run.
-pub struct Carrier {
+pub(crate) struct Carrier {
     hosts: usize,
     recorder: Arc<Recorder>,
     table: Mutex<Table>,
@@ -170,7 +170,7 @@ pub struct Carrier {
 
 impl Carrier {
     /// Links with these latencies, row by sender.
-    pub fn new(recorder: Arc<Recorder>, latency_ns: &[u64]) -> Carrier {
+    pub(crate) fn new(recorder: Arc<Recorder>, latency_ns: &[u64]) -> Carrier {
         let links: Vec<_> = latency_ns.iter().map(|latency_ns| Link::new(*latency_ns)).collect();
         let hosts = links.len().isqrt();
         assert_eq!(hosts * hosts, links.len(), "one latency per directed pair of hosts");
@@ -180,7 +180,7 @@ impl Carrier {
     }
 
     /// Puts a message on its link.
-    pub fn carry(&self, sent: Sent, policy: Policy, body: Arc<dyn Body>) {
+    pub(crate) fn carry(&self, sent: Sent, policy: Policy, body: Arc<dyn Body>) {
         let Sent { letter, fate, jitter_ns } = sent;
         let parcel = Parcel { letter, is_recorded: true, body };
         self.with_link(letter.from, letter.to, |link, now_ns| link.send(now_ns, parcel, policy, &fate, jitter_ns));
@@ -188,19 +188,19 @@ impl Carrier {
 
     /// Notifies the receiver that the sender has closed a connection. The frame is not in the trace, and chaos leaves
     /// it alone.
-    pub fn hang_up(&self, from: HostId, to: HostId, flow: Flow, body: Arc<dyn Body>) {
+    pub(crate) fn hang_up(&self, from: HostId, to: HostId, flow: Flow, body: Arc<dyn Body>) {
         let letter = Letter { from, to, message: MessageId { host: from, number: 0 }, class: MessageKind::Other };
         let parcel = Parcel { letter, is_recorded: false, body };
         self.with_link(from, to, |link, now_ns| link.send(now_ns, parcel, Policy::Frame(flow), &Fate::default(), 0));
     }
 
     /// The faults have changed a link.
-    pub fn changed(&self, from: HostId, to: HostId, state: LinkState) {
+    pub(crate) fn changed(&self, from: HostId, to: HostId, state: LinkState) {
         self.with_link(from, to, |link, now_ns| link.changed(now_ns, state));
     }
 
     /// From now on frames may be sent from `from` to `to` on a connection that is being opened.
-    pub fn opening(&self, from: HostId, to: HostId, flow: Flow) {
+    pub(crate) fn opening(&self, from: HostId, to: HostId, flow: Flow) {
         self.with_link(from, to, |link, _| {
             link.opening(flow);
             Vec::new()
@@ -208,12 +208,12 @@ impl Carrier {
     }
 
     /// A connection is open from `from` to `to`.
-    pub fn open(&self, from: HostId, to: HostId, flow: Flow) {
+    pub(crate) fn open(&self, from: HostId, to: HostId, flow: Flow) {
         self.with_link(from, to, |link, now_ns| link.open(now_ns, flow));
     }
 
     /// `from` sends nothing more to `to` on a connection.
-    pub fn close(&self, from: HostId, to: HostId, flow: Flow) {
+    pub(crate) fn close(&self, from: HostId, to: HostId, flow: Flow) {
         self.with_link(from, to, |link, _| {
             link.close(flow);
             Vec::new()
@@ -221,22 +221,22 @@ impl Carrier {
     }
 
     /// What `from` sends to `to` on a connection is lost.
-    pub fn abandon(&self, from: HostId, to: HostId, flow: Flow) {
+    pub(crate) fn abandon(&self, from: HostId, to: HostId, flow: Flow) {
         self.with_link(from, to, |link, _| link.abandon(flow));
     }
 
     /// A process has died.
-    pub fn died(&self, host: HostId) {
+    pub(crate) fn died(&self, host: HostId) {
         self.with_links_of(host, Link::sender_died, |link, _| link.receiver_died());
     }
 
     /// A process starts.
-    pub fn starts(&self, host: HostId) {
+    pub(crate) fn starts(&self, host: HostId) {
         self.with_links_of(host, |_| Vec::new(), Link::receiver_starts);
     }
 
     /// A step of the simulator begins: what was delayed leaves.
-    pub fn step(&self) {
+    pub(crate) fn step(&self) {
         let now_ns = self.recorder.now_ns();
         let due: Vec<usize> = {
             let Moments { all_ns, first_ns } = &lock(&self.table).due.departures;
@@ -252,7 +252,7 @@ impl Carrier {
     }
 
     /// When something that was delayed leaves next.
-    pub fn next_departure_ns(&self) -> Option<u64> {
+    pub(crate) fn next_departure_ns(&self) -> Option<u64> {
         lock(&self.table).due.departures.first_ns()
     }
 
@@ -303,7 +303,7 @@ impl Carrier {
     }
 
     /// The run ends: what was sent more than `grace` ago and has not arrived was lost.
-    pub fn settle(&self, grace: Duration) {
+    pub(crate) fn settle(&self, grace: Duration) {
         let grace_ns = grace.as_nanos() as u64;
         for (from, to) in self.hosts().flat_map(|from| self.hosts().map(move |to| (from, to))) {
             self.with_link(from, to, |link, now_ns| link.settle(now_ns.saturating_sub(grace_ns)));

@@ -326,7 +326,7 @@ impl Host {
     }
 
     /// Whether this host's disk holds writes that are not synced.
-    pub fn has_unsynced_writes(&self) -> bool {
+    pub(crate) fn has_unsynced_writes(&self) -> bool {
         let disk = self.disk_device();
         lock(&disk.state).content.unsynced() > 0 || disk.folder.is_dirty()
     }
@@ -337,7 +337,7 @@ impl Host {
     }
 
     /// Records what the host's folder went through in the step that has ended, and returns how much longer that took than no time.
-    pub fn end_step(&self) -> Duration {
+    pub(crate) fn end_step(&self) -> Duration {
         let disk = self.disk_device();
         let (took, struck) = disk.folder.end_step();
         if let Some(fault) = struck {

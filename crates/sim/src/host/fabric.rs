@@ -310,7 +310,7 @@ impl Fabric {
     }
 
     /// When the next of what is delayed leaves.
-    pub fn next_departure(&self) -> Option<Duration> {
+    pub(crate) fn next_departure(&self) -> Option<Duration> {
         self.carrier.next_departure_ns().map(Duration::from_nanos)
     }
 

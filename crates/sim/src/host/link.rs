@@ -321,13 +321,13 @@ impl<M: Clone> Link<M> {
     }
 
     /// When the next external frame is to be handed off.
-    pub fn next_handoff_ns(&self) -> Option<u64> {
+    pub(crate) fn next_handoff_ns(&self) -> Option<u64> {
         self.outbound.next_ns()
     }
 
     /// Takes the next external frame whose handoff is due by `until_ns`, with the number by which [`Link::receive`]
     /// identifies it. The caller sends it on the external network.
-    pub fn hand_off(&mut self, now_ns: u64, until_ns: u64) -> Option<(u64, M)> {
+    pub(crate) fn hand_off(&mut self, now_ns: u64, until_ns: u64) -> Option<(u64, M)> {
         let (at_ns, copy) = self.outbound.take(until_ns)?;
         let frame = (copy.number, copy.message.clone());
         self.handed_off.insert(at_ns.max(now_ns) + self.latency_ns, copy);
@@ -345,12 +345,12 @@ impl<M: Clone> Link<M> {
     }
 
     /// Whether [`Link::expire`] would find a frame.
-    pub fn has_overdue(&self, now_ns: u64) -> bool {
+    pub(crate) fn has_overdue(&self, now_ns: u64) -> bool {
         self.handed_off.next_ns().is_some_and(|due_ns| due_ns < now_ns)
     }
 
     /// Reports as lost every frame that was due before `now_ns` and that the external network has not delivered.
-    pub fn expire(&mut self, now_ns: u64) -> Vec<Effect<M>> {
+    pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<Effect<M>> {
         let mut effects = Vec::new();
         while let Some((due_ns, copy)) = now_ns.checked_sub(1).and_then(|before_ns| self.handed_off.take(before_ns)) {
             let met_partition = self.state.cut || due_ns - self.latency_ns < self.repaired_ns;
@@ -449,7 +449,7 @@ impl<M: Clone> Link<M> {
     }
 
     /// The process at the sending end is gone.
-    pub fn sender_died(&mut self) -> Vec<Effect<M>> {
+    pub(crate) fn sender_died(&mut self) -> Vec<Effect<M>> {
         self.connections.retain(|_, connection| connection.stage != Stage::Opening);
         self.drain(DropReason::Crash, |copy, arrives_ns| match copy.policy {
             Policy::Frame(_) | Policy::External(_) => arrives_ns.is_none(),
@@ -459,12 +459,12 @@ impl<M: Clone> Link<M> {
     }
 
     /// The process at the receiving end is gone. Everything under way to it is lost.
-    pub fn receiver_died(&mut self) -> Vec<Effect<M>> {
+    pub(crate) fn receiver_died(&mut self) -> Vec<Effect<M>> {
         self.drain(DropReason::Crash, |copy, arrives_ns| !copy.policy.is_segment() && arrives_ns.is_some())
     }
 
     /// A process starts at the receiving end: what arrived while there was none is lost.
-    pub fn receiver_starts(&mut self, now_ns: u64) -> Vec<Effect<M>> {
+    pub(crate) fn receiver_starts(&mut self, now_ns: u64) -> Vec<Effect<M>> {
         self.drain(DropReason::Connection, |copy, arrives_ns| {
             matches!(copy.policy, Policy::Frame(_) | Policy::External(_) | Policy::Datagram)
                 && arrives_ns.is_some_and(|at_ns| at_ns <= now_ns)

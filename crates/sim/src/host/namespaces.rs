@@ -10,7 +10,7 @@ const NAMESPACES: [&str; 6] = ["--pid", "--fork", "--kill-child=KILL", "--mount"
 const USERS: [&str; 2] = ["--user", "--map-root-user"];
 
 /// What a container must be given in which file systems are mounted.
-pub const IN_A_CONTAINER: &str =
+pub(crate) const IN_A_CONTAINER: &str =
     "a container needs `--device /dev/fuse --cap-add SYS_ADMIN --security-opt apparmor=unconfined`";
 
 /// The command that runs this program, in a role, in namespaces of its own.

@@ -60,12 +60,12 @@ impl Processes {
     }
 
     /// Sets the runtime on which a host's process runs.
-    pub fn runs_on(&self, host: HostId, runtime: Handle) {
+    pub(crate) fn runs_on(&self, host: HostId, runtime: Handle) {
         lock(&self.runtimes).insert(host, runtime);
     }
 
     /// Whether a process panicked, was changed by a test, or lost its power by an operation, since the last call.
-    pub fn have_news(&self) -> bool {
+    pub(crate) fn have_news(&self) -> bool {
         self.have_news.swap(false, Ordering::Relaxed)
     }
 
@@ -98,7 +98,7 @@ impl Processes {
     }
 
     /// What tests changed since the last call, in order.
-    pub fn take_changes(&self) -> Vec<Change> {
+    pub(crate) fn take_changes(&self) -> Vec<Change> {
         std::mem::take(&mut lock(&self.changes))
     }
 
@@ -109,7 +109,7 @@ impl Processes {
     }
 
     /// The power losses whose operation was reached since the last call.
-    pub fn take_struck(&self) -> Vec<u32> {
+    pub(crate) fn take_struck(&self) -> Vec<u32> {
         std::mem::take(&mut lock(&self.struck))
     }
 }

@@ -208,13 +208,13 @@ impl Recorder {
     }
 
     /// A step of the simulator has ended, and the next one starts at this time.
-    pub fn set_step(&self, now_ns: u64) {
+    pub(crate) fn set_step(&self, now_ns: u64) {
         self.step_ns.store(now_ns, Ordering::Relaxed);
         self.is_between_steps.store(true, Ordering::Relaxed);
     }
 
     /// The step starts: from now on each host has its own time.
-    pub fn start_step(&self) {
+    pub(crate) fn start_step(&self) {
         self.is_between_steps.store(false, Ordering::Relaxed);
     }
 
@@ -263,7 +263,7 @@ impl Recorder {
     }
 
     /// A fresh message id for a frame sent by `host`.
-    pub fn next_message(&self, host: HostId) -> MessageId {
+    pub(crate) fn next_message(&self, host: HostId) -> MessageId {
         MessageId { host, number: self.messages[host.index()].fetch_add(1, Ordering::Relaxed) + 1 }
     }
 

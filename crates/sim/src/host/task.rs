@@ -54,7 +54,7 @@ pub fn cause() -> Option<MessageId> {
 }
 
 /// Runs `future` as the handler of `message`: what it sends names that message as its cause.
-pub async fn handling<F: Future>(message: MessageId, future: F) -> F::Output {
+pub(crate) async fn handling<F: Future>(message: MessageId, future: F) -> F::Output {
     CAUSE.scope(message, future).await
 }
 
@@ -83,7 +83,7 @@ pub struct Gate {
 
 impl Gate {
     /// Stops every task of the process at its next step.
-    pub fn pause(&self) {
+    pub(crate) fn pause(&self) {
         self.is_paused.store(true, Ordering::Relaxed);
     }
 
@@ -93,7 +93,7 @@ impl Gate {
     }
 
     /// Lets the tasks go on.
-    pub fn resume(&self) {
+    pub(crate) fn resume(&self) {
         self.is_paused.store(false, Ordering::Relaxed);
         let waiting = std::mem::take(&mut *lock(&self.waiting));
         waiting.into_iter().for_each(Waker::wake);

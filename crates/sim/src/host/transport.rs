@@ -99,7 +99,7 @@ struct Farewell {
 
 impl Transport {
     /// The calls of a process on `id`.
-    pub fn new(id: HostId, fabric: Arc<Fabric>) -> Transport {
+    pub(crate) fn new(id: HostId, fabric: Arc<Fabric>) -> Transport {
         Transport { id, fabric, peers: Mutex::default(), next_call: AtomicU64::new(1), requests: Mutex::default() }
     }
 
@@ -150,7 +150,7 @@ impl Transport {
     ///
     /// # Errors
     /// When something serves there already.
-    pub async fn serve(self: &Arc<Self>, handler: Handler) -> io::Result<()> {
+    pub(crate) async fn serve(self: &Arc<Self>, handler: Handler) -> io::Result<()> {
         if let Some(Outside { wire, .. }) = self.fabric.outside() {
             return wire.serve(self.id, handler).await;
         }

@@ -51,7 +51,11 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Scen
 
     /// Offers the load in an open loop: each request starts in its own task when it is due, and is traced and logged.
     /// `request` gets its index in the load and returns whether it was served. Never returns.
-    pub(crate) async fn offer(self: Rc<Self>, host: Host, request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static) {
+    pub(crate) async fn offer(
+        self: Rc<Self>,
+        host: Host,
+        request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static,
+    ) {
         self.offer_kinds(host, |_| true, request).await;
     }
 

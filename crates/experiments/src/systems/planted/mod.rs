@@ -7,10 +7,10 @@
 //! * `raft` (feature `openraft`): bugs in the store on openraft. [`primary_backup`]: in the systems with one primary.
 //! * [`storage`]: those that are no matter of an engine.
 
-pub mod primary_backup;
+pub(crate) mod primary_backup;
 #[cfg(feature = "openraft")]
-pub mod raft;
-pub mod storage;
+pub(crate) mod raft;
+pub(crate) mod storage;
 
 use schism::run::System;
 use schism::systems::primary_backup::Policy;
@@ -111,7 +111,7 @@ macro_rules! bugs {
 
         impl Bug {
             /// Every bug, by system and layer; those of [`Bug::UNTUNED`] last.
-            pub const ALL: &'static [Bug] = &[$(Bug::$bug),*];
+            pub(crate) const ALL: &'static [Bug] = &[$(Bug::$bug),*];
 
             /// Its description.
             pub fn species(self) -> Species {
@@ -382,7 +382,7 @@ impl Bug {
 
     /// The bugs on which neither nemesis nor checks were tuned: planted after both, and to be left as they are found or
     /// missed. What is found of these says more about other bugs than what is found of the rest.
-    pub const UNTUNED: &'static [Bug] = &[
+    pub(crate) const UNTUNED: &'static [Bug] = &[
         Bug::AppliedIndexFirst,
         Bug::CommitPastMatch,
         Bug::BatchComparesBefore,
@@ -432,7 +432,7 @@ impl Bug {
     }
 
     /// The bug of this name.
-    pub fn named(name: &str) -> Option<Bug> {
+    pub(crate) fn named(name: &str) -> Option<Bug> {
         Bug::ALL.iter().copied().find(|bug| bug.name() == name)
     }
 }

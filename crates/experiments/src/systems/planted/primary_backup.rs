@@ -11,7 +11,7 @@ use schism::systems::primary_backup::{Policy, PrimaryBackupCluster};
 use schism::systems::storage::rows::Change;
 
 /// A fresh cluster with bugs.
-pub fn cluster(deployment: &Deployment, policy: Policy, bugs: Bug) -> PrimaryBackupCluster {
+pub(crate) fn cluster(deployment: &Deployment, policy: Policy, bugs: Bug) -> PrimaryBackupCluster {
     PrimaryBackupCluster::with_rules(deployment, policy, Planted(bugs))
 }
 

@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 
 /// Opens the database on a host's disk, for [`Bug::BlankStart`]. One that cannot be opened is replaced by an empty one in memory, as
 /// when a volume is not mounted and an empty folder is in its place.
-pub fn open_or_blank<E: Engine>(host: &Host) -> Result<Database, OpenError> {
+pub(crate) fn open_or_blank<E: Engine>(host: &Host) -> Result<Database, OpenError> {
     layout::open::<E>(host.disk()).or_else(|_| layout::open::<E>(InMemory::default()))
 }
 
 /// Opens the database on a host's disk as a node with this bug does.
-pub fn open<E: Engine>(host: &Host, bug: Bug) -> Result<Database, OpenError> {
+pub(crate) fn open<E: Engine>(host: &Host, bug: Bug) -> Result<Database, OpenError> {
     let sound = database::Rules::default();
     let rules = match bug {
         Bug::BlankStart => return open_or_blank::<E>(host),
@@ -30,7 +30,7 @@ pub fn open<E: Engine>(host: &Host, bug: Bug) -> Result<Database, OpenError> {
 }
 
 /// The rules of a node that has this bug; `None` for a bug that changes none of them.
-pub fn rules<E: Engine>(bug: Bug) -> Option<Rules<E>> {
+pub(crate) fn rules<E: Engine>(bug: Bug) -> Option<Rules<E>> {
     let sound = Rules::default();
     Some(match bug {
         Bug::RaftAmnesia => Rules { remember: |disk| Disk { vote: None, ..disk }, ..sound },

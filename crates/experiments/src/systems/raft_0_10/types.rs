@@ -16,7 +16,7 @@ pub(crate) type NodeId = u64;
 
 openraft_0_10::declare_raft_types!(
     /// The store's Raft types. The response to membership and blank entries is `None`.
-    pub Types:
+    pub(crate) Types:
         D = Command,
         R = Option<Applied>,
         NodeId = u64,

@@ -78,7 +78,7 @@ impl Stored {
 
 /// The members of the cluster: `ConfState`, of which raft-rs makes no plain data.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Members {
+pub(crate) struct Members {
     /// The nodes that vote.
     pub voters: Vec<u64>,
     /// The nodes that receive entries and do not vote.

@@ -11,11 +11,11 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex};
 
 /// Log entries by index, with [`Bug::LogCacheKept`](crate::systems::planted::Bug::LogCacheKept): each as it was first read.
-pub type Entries = Arc<Mutex<BTreeMap<u64, Entry>>>;
+pub(crate) type Entries = Arc<Mutex<BTreeMap<u64, Entry>>>;
 
 /// Reads entries as long as they make sense. Otherwise the storage fails, which ends the node: openraft would go on with what it
 /// gets, or panic.
-pub async fn whole<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+pub(crate) async fn whole<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
     log: &mut LogStore,
     range: RB,
 ) -> Result<Vec<Entry>, StorageError> {
@@ -34,14 +34,14 @@ pub async fn whole<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
 }
 
 /// Reads the log for the followers.
-pub struct Reader {
+pub(crate) struct Reader {
     inner: LogStore,
     cache: Option<Entries>,
 }
 
 impl Reader {
     /// Reads from `inner`, and from the cache if there is one.
-    pub fn new(inner: LogStore, cache: Option<Entries>) -> Reader {
+    pub(crate) fn new(inner: LogStore, cache: Option<Entries>) -> Reader {
         Reader { inner, cache }
     }
 }
@@ -61,16 +61,16 @@ impl RaftLogReader<Types> for Reader {
 
 /// What keys held when an entry last touched them, with [`Bug::ValueCacheKept`](crate::systems::planted::Bug::ValueCacheKept).
 #[derive(Clone, Default)]
-pub struct Values(Arc<Mutex<BTreeMap<Key, Option<Value>>>>);
+pub(crate) struct Values(Arc<Mutex<BTreeMap<Key, Option<Value>>>>);
 
 impl Values {
     /// Takes over what applied entries left behind.
-    pub fn follow(&self, values: &[(Key, Option<Value>)]) {
+    pub(crate) fn follow(&self, values: &[(Key, Option<Value>)]) {
         lock(&self.0).extend(values.iter().copied());
     }
 
     /// What the key holds, or held; `None` if no entry has touched it since this process started.
-    pub fn get(&self, key: Key) -> Option<Option<Value>> {
+    pub(crate) fn get(&self, key: Key) -> Option<Option<Value>> {
         lock(&self.0).get(&key).copied()
     }
 }

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 type Confirmed = Arc<Mutex<BTreeMap<NodeId, (Vote<NodeId>, Option<LogId<NodeId>>)>>>;
 
 /// Makes clients that end this node when a peer denies what it has confirmed.
-pub struct Remembering<F> {
+pub(crate) struct Remembering<F> {
     inner: F,
     /// openraft makes new clients when members change, and goes on from what it knew of each peer.
     confirmed: Confirmed,
@@ -28,7 +28,7 @@ pub struct Remembering<F> {
 
 impl<F> Remembering<F> {
     /// Calls over `inner`.
-    pub fn new(inner: F) -> Remembering<F> {
+    pub(crate) fn new(inner: F) -> Remembering<F> {
         Remembering { inner, confirmed: Confirmed::default() }
     }
 }
@@ -42,7 +42,7 @@ impl<F: RaftNetworkFactory<Types>> RaftNetworkFactory<Types> for Remembering<F> 
 }
 
 /// Calls to one peer.
-pub struct RememberingPeer<N> {
+pub(crate) struct RememberingPeer<N> {
     inner: N,
     target: NodeId,
     confirmed: Confirmed,

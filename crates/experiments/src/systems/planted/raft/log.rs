@@ -37,7 +37,7 @@ fn leave_joint(entry: &mut Entry) {
 }
 
 /// A log storage with bugs.
-pub struct BuggedLog {
+pub(crate) struct BuggedLog {
     inner: LogStore,
     host: Host,
     disk: Arc<Mutex<Disk>>,
@@ -50,7 +50,13 @@ pub struct BuggedLog {
 
 impl BuggedLog {
     /// The log `inner` on this disk and queue, with bugs.
-    pub fn new(inner: LogStore, host: Host, disk: Arc<Mutex<Disk>>, queue: WriteQueue<Change>, bugs: Bug) -> BuggedLog {
+    pub(crate) fn new(
+        inner: LogStore,
+        host: Host,
+        disk: Arc<Mutex<Disk>>,
+        queue: WriteQueue<Change>,
+        bugs: Bug,
+    ) -> BuggedLog {
         let cache = (bugs == Bug::LogCacheKept).then(Entries::default);
         BuggedLog { inner, host, disk, queue, cache, is_starting: true, bugs }
     }

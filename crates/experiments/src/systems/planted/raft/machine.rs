@@ -26,7 +26,7 @@ const SESSIONS_KEPT: usize = 8;
 
 /// A state machine with bugs.
 #[derive(Clone)]
-pub struct BuggedMachine {
+pub(crate) struct BuggedMachine {
     inner: StateMachine,
     host: Host,
     disk: Arc<Mutex<Disk>>,
@@ -48,7 +48,7 @@ fn first(setup: &Setup) -> StoredMembership<NodeId, EmptyNode> {
 /// The state machine as a starting process reads it from disk. With [`Bug::MembershipNotSaved`] it has the founding
 /// membership, with [`Bug::SessionsLostAtRestart`] no sessions, with [`Bug::OldSnapshotRestored`] the content of the last
 /// snapshot, and with [`Bug::AppliedFromCommit`] it claims entries that it has not applied.
-pub fn found(mut machine: Machine, disk: &Disk, setup: &Setup, bugs: Bug) -> Machine {
+pub(crate) fn found(mut machine: Machine, disk: &Disk, setup: &Setup, bugs: Bug) -> Machine {
     if bugs == Bug::OldSnapshotRestored
         && let Some(Ok(restored)) = disk.snapshot.as_ref().map(StoredSnapshot::machine)
     {
@@ -97,7 +97,7 @@ fn set(store: &mut Store, key: Key, value: Option<Value>) {
 
 impl BuggedMachine {
     /// The state machine `inner`, whose changes go to this disk and queue, with bugs.
-    pub fn new(
+    pub(crate) fn new(
         inner: StateMachine,
         host: Host,
         (disk, queue): (Arc<Mutex<Disk>>, WriteQueue<Change>),
@@ -109,7 +109,7 @@ impl BuggedMachine {
     }
 
     /// The cache of values.
-    pub fn values(&self) -> Values {
+    pub(crate) fn values(&self) -> Values {
         self.values.clone()
     }
 

@@ -7,12 +7,12 @@
 //! * [`network`]: messages and votes. [`service`]: answers to clients. [`caches`]: of the log, and of values.
 //! * [`confirmed`]: ends a node whose peers deny what they had confirmed.
 
-pub mod caches;
-pub mod confirmed;
-pub mod log;
-pub mod machine;
-pub mod network;
-pub mod service;
+pub(crate) mod caches;
+pub(crate) mod confirmed;
+pub(crate) mod log;
+pub(crate) mod machine;
+pub(crate) mod network;
+pub(crate) mod service;
 
 use crate::systems::planted::Bug;
 use crate::systems::planted::storage::open;
@@ -45,7 +45,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 /// A Raft cluster whose nodes have bugs.
-pub struct BuggedCluster {
+pub(crate) struct BuggedCluster {
     cluster: RaftCluster,
     bugs: Bug,
 }
@@ -55,7 +55,7 @@ impl BuggedCluster {
     ///
     /// # Panics
     /// As [`RaftCluster::new`].
-    pub fn new(deployment: &Deployment, bugs: Bug) -> BuggedCluster {
+    pub(crate) fn new(deployment: &Deployment, bugs: Bug) -> BuggedCluster {
         BuggedCluster { cluster: RaftCluster::new(deployment, Design::default()), bugs }
     }
 }

@@ -25,7 +25,7 @@ use tokio::sync::oneshot;
 const ENTRIES_READ: usize = 8;
 
 /// A peer's RPC as a node with bugs and this disk reads it; `None` when it cannot be decoded.
-pub fn received(incoming: Incoming, disk: &Mutex<Disk>, bugs: Bug) -> Option<Incoming> {
+pub(crate) fn received(incoming: Incoming, disk: &Mutex<Disk>, bugs: Bug) -> Option<Incoming> {
     let payload = match incoming.kind {
         MessageKind::AppendEntries if bugs == Bug::TruncatedFrameAccepted => {
             let mut rpc: AppendEntriesRequest<Types> = decode(&incoming.payload)?;
@@ -71,13 +71,13 @@ fn taken_for_equal(heartbeat: &AppendEntriesRequest<Types>, disk: &Disk) -> Opti
 
 /// Makes clients that take any reply for the answer to the latest request, as on a connection without request ids
 /// ([`Bug::ReplyToWrongRequest`]).
-pub struct InLine {
+pub(crate) struct InLine {
     host: Host,
 }
 
 impl InLine {
     /// Calls from `host`.
-    pub fn new(host: Host) -> InLine {
+    pub(crate) fn new(host: Host) -> InLine {
         InLine { host }
     }
 }
@@ -94,7 +94,7 @@ impl RaftNetworkFactory<Types> for InLine {
 type Late = (MessageKind, Vec<u8>);
 
 /// Calls to one peer.
-pub struct InLinePeer {
+pub(crate) struct InLinePeer {
     host: Host,
     target: HostId,
     /// The last reply that arrived too late.
@@ -164,7 +164,7 @@ impl RaftNetwork<Types> for InLinePeer {
 }
 
 /// One network or another, as one type: openraft is compiled again for each type of network.
-pub enum Either<A, B> {
+pub(crate) enum Either<A, B> {
     /// The first.
     One(A),
     /// The second.

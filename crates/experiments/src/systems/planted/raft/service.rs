@@ -23,7 +23,7 @@ use std::time::Duration;
 const REMEMBERED: Duration = Duration::from_secs(2);
 
 /// Answers clients on one node, with bugs.
-pub struct BuggedService {
+pub(crate) struct BuggedService {
     inner: Service,
     host: Host,
     raft: Raft,
@@ -43,7 +43,7 @@ pub struct BuggedService {
 
 impl BuggedService {
     /// The service `inner` of the node `raft`, with bugs.
-    pub fn new(
+    pub(crate) fn new(
         inner: Service,
         host: Host,
         raft: Raft,
@@ -58,7 +58,7 @@ impl BuggedService {
     }
 
     /// Answers one encoded [`Request`]; `None` when it cannot be decoded.
-    pub async fn answer(&self, payload: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) async fn answer(&self, payload: &[u8]) -> Option<Vec<u8>> {
         let Request { command } = decode(payload)?;
         let reply = match command.op {
             Op::Get { key } => self.read(&command, key).await,
