@@ -1,13 +1,13 @@
 //! Replays an exhibit of the museum on the releases of this crate's lock file.
 
 use schism::report::recording::save_scenario;
-use schism_viewer::event;
 use schism::rng::seeds::Seeds;
 use schism::run::{Options, Outcome, Run, RunError, System, run};
 use schism::scenario::{self, Scenario};
 use schism::shrink::{Limits, RunOracle, shrink};
 use schism::sweep::{Fate, Pool, sweep};
 use schism_experiments::museum::{Cure, Exhibit};
+use schism_viewer::event;
 use std::error::Error;
 use std::path::Path;
 use std::process::ExitCode;

@@ -1,9 +1,9 @@
 //! Linearizable reads, as async-raft and openraft promise them.
 
-#[path = "../../../failing/mod.rs"]
-mod failing;
 mod after;
 mod before;
+#[path = "../../../failing/mod.rs"]
+mod failing;
 
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;

@@ -1,8 +1,8 @@
 //! Services that keep their data in their host's folder, with `std::fs` and with databases as they are.
 
+mod databases;
 #[path = "../../../failing/mod.rs"]
 mod failing;
-mod databases;
 mod faults;
 mod lines;
 mod logs;
