@@ -271,7 +271,7 @@ impl Outcome {
     }
 
     /// Whether the run tested enough for the absence of a violation to count.
-    pub(crate) fn is_conclusive(&self) -> bool {
+    pub fn is_conclusive(&self) -> bool {
         self.inconclusive.is_empty()
     }
 

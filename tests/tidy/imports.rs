@@ -86,6 +86,8 @@ pub(crate) fn internal(file: &str, path: &[String]) -> Option<String> {
     let mut base: Vec<&str> = own.split('/').collect();
     let mut rest = path;
     match path[0].as_str() {
+        // A visibility such as `pub(crate)`, not an import.
+        "crate" if path.len() == 1 => return None,
         "self" | "super" => {}
         first if root(file, first).is_some() => {
             base = root(file, first).filter(|root| !root.is_empty()).into_iter().collect();
