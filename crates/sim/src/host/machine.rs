@@ -18,10 +18,10 @@ mod absent {
     }
 
     /// Tells it the time.
-    pub(crate) fn set_time(_elapsed: Duration, _ahead_ns: i64) {}
+    pub fn set_time(_elapsed: Duration, _ahead_ns: i64) {}
 
     /// Whether this thread is in one.
-    pub(crate) fn is_simulated() -> bool {
+    pub fn is_simulated() -> bool {
         false
     }
 
