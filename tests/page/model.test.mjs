@@ -248,7 +248,7 @@ test("a search finds operations, keys, nodes, messages and events", () => {
 });
 
 test("the modules can be joined into one script, and none is too long", () => {
-  const names = [...fs.readFileSync(path.join(sources, "mod.rs"), "utf8").matchAll(/include_str!\("(\w+\.mjs)"\)/g)].map(([, name]) => name);
+  const names = [...fs.readFileSync(path.join(sources, "../src/page.rs"), "utf8").matchAll(/include_str!\("\.\.\/page\/(\w+\.mjs)"\)/g)].map(([, name]) => name);
   assert.deepEqual([...names].sort(), fs.readdirSync(sources).filter((name) => name.endsWith(".mjs")).sort());
   const texts = names.map((name) => fs.readFileSync(path.join(sources, name), "utf8"));
   texts.forEach((text, i) => assert.ok(text.split("\n").length < 600, names[i]));
