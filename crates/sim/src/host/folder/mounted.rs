@@ -43,7 +43,7 @@ pub fn found() -> Found {
 }
 
 /// The folder of a host. It outlives the host's processes.
-pub struct Folder {
+pub(crate) struct Folder {
     host: HostId,
     fabric: Arc<Fabric>,
     path: OnceLock<PathBuf>,
@@ -70,7 +70,7 @@ impl Used {
 
 impl Folder {
     /// Nobody has asked for it yet.
-    pub fn new(host: HostId, fabric: Arc<Fabric>) -> Folder {
+    pub(crate) fn new(host: HostId, fabric: Arc<Fabric>) -> Folder {
         Folder { host, fabric, path: OnceLock::new(), used: Mutex::default() }
     }
 
@@ -112,7 +112,7 @@ impl Folder {
     }
 
     /// A step of its host begins.
-    pub fn begin_step(&self, now: Duration) {
+    pub(crate) fn begin_step(&self, now: Duration) {
         if let Some(used) = &*lock(&self.used) {
             STIRRED.set(true);
             self.tell(&used.disk, now);
@@ -121,7 +121,7 @@ impl Folder {
 
     /// Records what happened in the step that has ended. Returns how much longer its system calls took than no time, and the fault
     /// that took its power at one of them, if one did.
-    pub fn end_step(&self) -> (Duration, Option<u32>) {
+    pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
         let mut used = lock(&self.used);
         let Some(used) = used.as_mut().filter(|used| !used.is_dead) else { return (Duration::ZERO, None) };
         if machine::threads() > 0 {
@@ -151,12 +151,12 @@ impl Folder {
     }
 
     /// Whether a power loss would take something.
-    pub fn is_dirty(&self) -> bool {
+    pub(crate) fn is_dirty(&self) -> bool {
         lock(&self.used).as_ref().is_some_and(|used| used.disk.files().is_dirty())
     }
 
     /// The power goes. Returns how many changes that takes.
-    pub fn power_off(&self) -> u32 {
+    pub(crate) fn power_off(&self) -> u32 {
         let mut used = lock(&self.used);
         let Some(used) = &mut *used else { return 0 };
         used.is_dead = true;
@@ -169,7 +169,7 @@ impl Folder {
     }
 
     /// The process has died. The kernel has what it wrote.
-    pub fn detach(&self) {
+    pub(crate) fn detach(&self) {
         if let Some(used) = lock(&self.used).as_mut().filter(|used| !used.is_dead) {
             used.is_dead = true;
             used.disk.flush();
@@ -178,7 +178,7 @@ impl Folder {
     }
 
     /// Another process starts.
-    pub fn power_on(&self) {
+    pub(crate) fn power_on(&self) {
         let mut used = lock(&self.used);
         let Some(used) = used.as_mut().filter(|used| used.is_dead) else { return };
         used.is_dead = false;
