@@ -7,6 +7,8 @@
 //! * [`stories`]: the lessons and cases.
 //! * `tcp`: TCP with its states and time-outs, over datagrams.
 
+#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code serves only the command"))]
+
 #[cfg(feature = "cli")]
 mod class;
 #[cfg(feature = "cli")]

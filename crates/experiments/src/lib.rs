@@ -7,6 +7,8 @@
 //! * `table` (feature `cli`): systems times scenarios.
 //! * [`systems`]: the same store on other engines, and with planted bugs.
 
+#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code serves only the command"))]
+
 #[cfg(feature = "cli")]
 mod bugs;
 #[cfg(feature = "cli")]
