@@ -109,7 +109,7 @@ pub enum Row {
     Progress,
     /// A [`Record`].
     Key(Key),
-    /// A [`Last`].
+    /// A `Last`.
     Session(u64),
 }
 

@@ -22,9 +22,9 @@
 //! | its receiver dies   | lost                          | goes on                      | lost     |
 //!
 //! A frame with [`Policy::External`] travels on another network (turmoil's), which does step 4 and supplies the latency of
-//! step 6. The link hands it off ([`Link::hand_off`]), whether the link is cut or not, and is told when it has crossed
+//! step 6. The link hands it off (`Link::hand_off`), whether the link is cut or not, and is told when it has crossed
 //! ([`Link::receive`]). It never drops such a frame because of a partition: it only notices that one did not cross
-//! ([`Link::expire`]).
+//! (`Link::expire`).
 //!
 //! Nothing here knows a simulator, a clock or a task. The link is given the time, its state and the fate, and returns
 //! what becomes of a message and when. So any carrier can use it, even one that moves packets by the wall clock.

@@ -382,7 +382,7 @@ impl Peer {
 }
 
 impl Host {
-    /// Serves requests until the process dies; see [`Transport::serve`].
+    /// Serves requests until the process dies; see `Transport::serve`.
     ///
     /// # Errors
     /// When something serves on this host already.
