@@ -144,7 +144,13 @@ class _Server:
                 self.close(session)
             return {}
         if f == "open":
-            self.sessions[number] = self.session(request["node"], self.config, request["session_ms"])
+            self.sessions[number] = None
+            session = self.session(request["node"], self.config, request["session_ms"])
+            # The harness may have given up and sent `close` meanwhile.
+            if number in self.sessions:
+                self.sessions[number] = session
+            else:
+                self.close(session)
         if not (session := self.sessions.get(number)):
             raise Refused("the session is closed")
         return {"value": None if f == "open" else getattr(session, f)(), "valid_ms": session.valid_ms}

@@ -18,9 +18,12 @@ LOCK = "/lock"
 
 class Client:
     def __init__(self, node, config, session_ms=40_000):
-        # Commands are retried only through `KazooClient.retry`, which is not used. A lost connection stays lost.
-        hosts = f"{node}:{config.settings['port']}"
-        self.zk = KazooClient(hosts, timeout=session_ms / 1000, connection_retry=KazooRetry(max_tries=0))
+        port = config.settings["port"]
+        # kazoo would wait for its whole timeout if the connection is refused.
+        socket.create_connection((node, port), TIMEOUT_S).close()
+        # A lost connection must stay lost, or a lock holder would continue in a new session without its lock. In kazoo 2.11,
+        # `max_tries` counts the first attempt, and 0 is no limit. Commands are retried only by `KazooClient.retry`, which is not used.
+        self.zk = KazooClient(f"{node}:{port}", timeout=session_ms / 1000, connection_retry=KazooRetry(max_tries=1))
         self.zk.start(TIMEOUT_S)
 
     def read(self, key):
@@ -67,9 +70,12 @@ class Client:
 
 
 class Session(Client):
-    """A contender for the lock. The session timeout must be from 2 to 20 ticks, or the server changes it."""
+    """A contender for the lock."""
 
     def __init__(self, node, config, session_ms):
+        # The server would shorten the session, and kazoo does not report the result. The default limit is 20 ticks.
+        if session_ms > config.settings.get("max_session_ms", 40_000):
+            raise ValueError("lock_session_ms is too long: raise maxSessionTimeout, and set max_session_ms in `settings`")
         super().__init__(node, config, session_ms)
         # ZooKeeper's clients consider themselves disconnected after two thirds of the session timeout.
         self.valid_ms = session_ms * 2 // 3
