@@ -3,7 +3,7 @@
 //! What a leader does wrong in the first moments of its term, or after it was deposed and does not know, shows only to a client
 //! that asks it then. Other clients may be cut off from it, or ask somebody else. This one asks at once when the node becomes
 //! primary, and then with ever longer pauses. Its reads are not in the history, as it is not the clients' load: the events of a
-//! trace say whether they were old (`check/raft/read_index.rs`).
+//! trace say whether they were old (`crates/check/src/raft/read_index.rs`).
 
 use crate::host::Host;
 use crate::kv::{Command, Key, Op, Tag};

@@ -108,6 +108,7 @@ fn members(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
 )]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
+#[non_exhaustive]
 pub enum CheckName {
     /// Some order of the acknowledged operations explains the history.
     Linearizability,

@@ -12,7 +12,7 @@ use super::unwritten::Unwritten;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use registers::Registers;
-use report::{Report, Verdict};
+use report::{CheckReport, Verdict, max_keys};
 use schism::check::linearizability::explain::Extent;
 use schism::check::linearizability::{Budget, Options};
 use schism::check::models::{MODELS, NamedModel, guess};
@@ -118,7 +118,7 @@ impl Check {
             summary.violations += usize::from(report.verdict == Verdict::Violation);
             summary.unknown += usize::from(report.verdict == Verdict::Unknown);
             is_proof_wrong |= report.verified == Some(false);
-            terminal.line(&if terminal.json { report.json() } else { report.text(self.extent()) })?;
+            terminal.report(&report)?;
             self.draw(svg, report.verdict, &mut drawing, terminal)?;
         }
         if terminal.json && summary.files > 1 {
@@ -134,9 +134,12 @@ impl Check {
     }
 
     /// Reads and checks one file. Also returns its picture, if `--svg` asks for one.
-    fn check(&self, file: &str, terminal: &Terminal) -> Result<(Report, Option<String>), Failure> {
+    fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), Failure> {
         let (started, named) = (Instant::now(), self.model.as_deref());
-        let finish = |report, read_s| Report { file: file.to_owned(), read_s, ..report };
+        let finish = |report: CheckReport, read_s| {
+            let keys_omitted = report.keys_violated.saturating_sub(max_keys(self.extent()));
+            CheckReport { file: file.to_owned(), read_s, keys_omitted, ..report }
+        };
         let columns = match (self.reading.read(file, terminal)?, named) {
             (Content::Register(columns), None | Some("register")) => Ok(columns),
             (Content::Register(_), Some(name)) => {
@@ -154,18 +157,19 @@ impl Check {
             }
         };
         let read_s = started.elapsed().as_secs_f64();
-        let registers =
-            self.check_registers(file, columns.map_err(|error| refused(file, error))?, terminal.style.unicode)?;
+        let registers = self.check_registers(file, columns.map_err(|error| refused(file, error))?, terminal)?;
         let svg = self.svg.as_ref().and_then(|_| registers.svg());
         Ok((finish(registers.report, read_s), svg))
     }
 
-    fn check_registers(&self, file: &str, columns: Columns, unicode: bool) -> Result<Registers, Failure> {
+    fn check_registers(&self, file: &str, columns: Columns, terminal: &Terminal) -> Result<Registers, Failure> {
         let mut registers = Registers::check(columns, &self.initial, self.options(), self.extent())
             .map_err(|error| Failure::input(format!("{file}: --initial: {error}")))?;
-        registers.show_violations(unicode);
+        if !terminal.json {
+            registers.show_violations(terminal.style.unicode);
+        }
         if self.order {
-            registers.show_order(unicode);
+            registers.show_order(terminal.style.unicode);
         }
         if self.verify {
             registers.verify();
@@ -173,7 +177,7 @@ impl Check {
         Ok(registers)
     }
 
-    fn check_object(&self, file: &str, model: &NamedModel, history: &RawHistory) -> Result<Report, Failure> {
+    fn check_object(&self, file: &str, model: &NamedModel, history: &RawHistory) -> Result<CheckReport, Failure> {
         let given = [
             (self.verify, "--verify"),
             (self.order, "--order"),

@@ -69,7 +69,9 @@ impl Show {
             unwritten.attempt(written.map_err(Failure::from), "name another file with --trace-out")?;
         }
         let is_identical = !self.check_determinism || again.check(run, terminal)?;
-        terminal.report(&run.outcome)?;
+        if !terminal.json {
+            terminal.report(&run.outcome)?;
+        }
         if self.timeline && !terminal.json {
             terminal.print(&format!("\n{}", timeline::timeline(std::slice::from_ref(run), terminal.style)))?;
         }
@@ -95,6 +97,10 @@ impl Show {
         if let Some(path) = &self.html {
             let page = page(std::slice::from_ref(run), None, command);
             unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
+        }
+        // Last, so that a script which reads this line can open the files.
+        if terminal.json {
+            terminal.report(&run.outcome)?;
         }
         Ok(Shown { is_identical, unwritten })
     }

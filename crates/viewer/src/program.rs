@@ -45,7 +45,9 @@ impl Program {
     /// The command that installs the program; `None` if it is running, or if cargo builds it on demand.
     pub fn install_command(self) -> Option<String> {
         let package = if self == Program::SCHISM { "schism-cli" } else { self.0 };
-        (self != Program::current() && !is_in_checkout()).then(|| format!("cargo install {package}"))
+        // No program compiles without the flag, and a packaged crate cannot carry it.
+        (self != Program::current() && !is_in_checkout())
+            .then(|| format!("RUSTFLAGS=--cfg=tokio_unstable cargo install {package}"))
     }
 
     /// [`command`](Program::command) in backticks, followed by the [`install_command`](Program::install_command) if there is one.

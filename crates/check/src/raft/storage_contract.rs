@@ -2,7 +2,7 @@
 //!
 //! Raft paper, figure 2 (persistent state) and section 7 (a snapshot has the configuration as of its last entry); openraft
 //! asks it of each implementation of its storage traits. The comparison is made where the storage is called
-//! (`src/systems/raft/contract.rs`), since what a storage returns is in no trace as long as it is right. So only systems on
+//! (`src/systems/observer/contract.rs`), since what a storage returns is in no trace as long as it is right. So only systems on
 //! openraft 0.9 have this check, and applications whose storage is wrapped in `ObservedLog` and `ObservedMachine`.
 
 use super::{LeaderId, Property, Replicas, seconds, violation};

@@ -1,6 +1,6 @@
 //! Checks a history of an object other than a register, and reports on it.
 
-use super::report::{Figure, ObjectFields, Report, Verdict, Violation, max_keys};
+use super::report::{CheckReport, Figure, ObjectFields, Verdict, Violation, max_keys};
 use schism::check::linearizability::explain::{Extent, time};
 use schism::check::models::NamedModel;
 use schism::check::{Budget, Evidence, Finding};
@@ -18,15 +18,15 @@ pub(crate) fn check(
     history: &RawHistory,
     budget: Budget,
     extent: Extent,
-) -> Result<Report, FormatError> {
+) -> Result<CheckReport, FormatError> {
     let started = Instant::now();
     let findings = model.judge(history, budget)?;
-    let mut report = Report {
+    let mut report = CheckReport {
         check_s: started.elapsed().as_secs_f64(),
         operations: history.operations.len(),
         answered: history.operations.iter().filter(|operation| operation.ending == Ending::Ok).count(),
         keys: findings.len(),
-        ..Report::default()
+        ..CheckReport::default()
     };
     let (mut broken, mut unknown) = (Vec::new(), None);
     for found in findings {

@@ -1,6 +1,6 @@
 //! Checks a history of registers, and reports on it.
 
-use super::report::{Figure, Report, Verdict, max_keys};
+use super::report::{CheckReport, Figure, Verdict, max_keys};
 use schism::check::linearizability::explain::{self, Extent, Placed};
 use schism::check::linearizability::verify::{self, Unconfirmed};
 use schism::check::linearizability::{self, Budget, Decision, Engine, Options, Reason, check_columns};
@@ -21,7 +21,7 @@ pub(crate) struct Registers {
     /// An order that explains every answer, if there is one and the options asked for it.
     order: Option<Vec<Placed>>,
     extent: Extent,
-    pub report: Report,
+    pub report: CheckReport,
 }
 
 impl Registers {
@@ -53,7 +53,7 @@ impl Registers {
                 count(keys_unknown as u64, "key")
             )),
         };
-        let mut report = Report {
+        let mut report = CheckReport {
             verdict,
             headline,
             operations,
@@ -64,7 +64,7 @@ impl Registers {
             keys_unknown,
             keys_searched: Some(checked.keys.iter().filter(|key| key.engine == Engine::Search).count()),
             steps: Some(checked.keys.iter().map(|key| key.steps).sum()),
-            ..Report::default()
+            ..CheckReport::default()
         };
         if let linearizability::Verdict::Violation { witness } = &checked.verdict {
             report.witness = Some((**witness).clone());

@@ -1,14 +1,14 @@
-//! The result of `schism check` for one file, whatever the model, and its two renderers.
+//! The result of `schism check` for one file, whatever the model.
 
+use crate::report::{Report, Text};
 use schism::check::linearizability::Witness;
 use schism::check::linearizability::explain::Extent;
-use schism::report::json;
 use schism_viewer::style::{count, hang};
 use serde::{Serialize, Serializer};
 
 /// The serialised fields are public API (docs/COMMANDS.md). The optional ones are null for objects other than registers.
 #[derive(Default, Serialize)]
-pub(crate) struct Report {
+pub(crate) struct CheckReport {
     pub file: String,
     pub verdict: Verdict,
     pub operations: usize,
@@ -36,6 +36,9 @@ pub(crate) struct Report {
     /// Sentences that follow the figures.
     #[serde(skip)]
     pub notes: Vec<String>,
+    /// How many violated keys have no figure.
+    #[serde(skip)]
+    pub keys_omitted: usize,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -86,30 +89,34 @@ pub(crate) fn max_keys(extent: Extent) -> usize {
     if extent == Extent::All { usize::MAX } else { 3 }
 }
 
-impl Report {
-    pub(crate) fn json(&self) -> String {
-        json::line("check", self)
-    }
+impl Report for CheckReport {
+    const KIND: &str = "check";
 
-    pub(crate) fn text(&self, extent: Extent) -> String {
+    fn describe(&self, text: &mut Text) {
+        // Not `Text::entry`, which would replace characters of the user's keys and values in an ASCII locale.
         let indented = |sentence: &str| hang("  ", sentence, 2);
-        let mut lines = vec![hang("", &format!("{}: {}", self.file, self.headline), 2)];
+        text.line(hang("", &format!("{}: {}", self.file, self.headline), 2));
         for figure in &self.figures {
-            lines.push(format!("\n{}\n", indented(&figure.caption)));
-            lines.extend(figure.body.lines().map(|line| format!("  {line}")));
-            lines.extend(figure.is_abridged.then(|| indented("(--all shows what is left out)")));
+            text.line("");
+            text.line(indented(&figure.caption));
+            text.line("");
+            figure.body.lines().for_each(|line| text.line(format!("  {line}")));
+            if figure.is_abridged {
+                text.line("  (--all shows what is left out)");
+            }
         }
-        if let more @ 1.. = self.keys_violated.saturating_sub(max_keys(extent)) {
-            lines.push(format!("\n  and {} (--all tells them)", count(more as u64, "more key")));
+        if self.keys_omitted > 0 {
+            text.line(format!("\n  and {} (--all tells them)", count(self.keys_omitted as u64, "more key")));
         }
-        lines.extend((!self.figures.is_empty()).then(String::new));
-        lines.extend(self.notes.iter().map(|note| indented(note)));
+        if !self.figures.is_empty() {
+            text.line("");
+        }
+        self.notes.iter().for_each(|note| text.line(indented(note)));
         let (operations, keys) = (count(self.operations as u64, "operation"), count(self.keys as u64, "key"));
         let (read, checked) = (duration(self.read_s), duration(self.check_s));
         let steps =
             self.steps.filter(|steps| *steps > 0).map_or(String::new(), |steps| format!(", {steps} steps of search"));
-        lines.push(indented(&format!("{operations} on {keys}; read in {read}, checked in {checked}{steps}")));
-        lines.join("\n")
+        text.entry(None, "  ", format!("{operations} on {keys}; read in {read}, checked in {checked}{steps}"), 2);
     }
 }
 

@@ -38,3 +38,11 @@ fn an_entry_of_a_list_goes_on_as_long_as_the_next_word_has_room() {
         }
     }
 }
+
+#[test]
+fn every_fault_kind_is_listed() {
+    let out = Folder::new().run("list --faults").out;
+    for name in schism::fault::kinds::FaultKind::NAMES {
+        assert!(out.lines().any(|line| line.starts_with(name)), "{name} is missing from\n{out}");
+    }
+}

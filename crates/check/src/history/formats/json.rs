@@ -161,6 +161,7 @@ impl<'a> Line<'a> {
     fn call(&self, ending: Ending, names: &mut Names) -> Result<Call, String> {
         let [out, old, val, seen] = [&self.out, &self.old, &self.val, &self.seen].map(|field| field.value(names));
         let value = || val.flatten().ok_or_else(|| missing("val"));
+        let (ok, found) = (self.ok.flag("ok")?, self.found.flag("found")?);
         Ok(match self.op.text("op")? {
             "get" if out.is_none() && ending == Ending::Ok => return Err(missing("out")),
             "get" => Call::Get(out.flatten()),
@@ -169,10 +170,10 @@ impl<'a> Line<'a> {
                 (text, Field::Text(_)) => Call::Append(text),
                 _ => return Err("what is appended is a string".to_owned()),
             },
-            "del" => self.found.flag("found")?.map_or(Call::Delete, |found| Call::DeleteTold { found }),
+            "del" => found.map_or(Call::Delete, |found| Call::DeleteTold { found }),
             "cas" => {
                 let (expected, new) = (old.ok_or_else(|| missing("old"))?, value()?);
-                match (self.ok.flag("ok")?, ending) {
+                match (ok, ending) {
                     (Some(false), Ending::Ok) => Call::CasMismatch { expected, new, found: seen },
                     (None, Ending::Ok) => return Err(missing("ok")),
                     _ => Call::Cas { expected, new },

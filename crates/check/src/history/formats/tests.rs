@@ -95,6 +95,7 @@ fn malformed_json_lines_are_refused_with_line_and_reason() {
     read(with("", "").as_bytes(), None).unwrap();
     refused(&with("\"id\":1", "\"id\":0"), 3, "the id 0 is used twice");
     refused(&with("\"val\":1,", ""), 3, "`val` is missing");
+    refused(&with("\"val\":1,", "\"val\":1,\"ok\":\"false\","), 3, "`ok` is neither true nor false");
     refused(&with("\"key\":12,", ""), 3, "`key` is missing");
     refused(&with("\"end\":9", "\"end\":null"), 3, "needs an `end`");
     refused(&with("\"start\":0,\"end\":9", "\"start\":10,\"end\":9"), 3, "`end` 9 is before `start` 10");

@@ -1,6 +1,6 @@
 //! The verifier: accepts or rejects a verdict by its proof alone, and shares no code with the engines.
 //!
-//! * [`replays`]: replays an order, one operation after another.
+//! * `replays`: replays an order, one operation after another.
 //! * [`refutes`]: confirms a witness. It draws every conclusion about "comes before" that unique values allow, until
 //!   some operation comes before itself (`before`); or counts deletes (`deletes`); or, where the engine tried every
 //!   order of a few operations, tries them again (`exhaustive`).
@@ -61,7 +61,7 @@ pub fn confirms(columns: &Columns, report: &Report) -> Result<(), Unconfirmed> {
 ///
 /// # Errors
 /// The first operation that does not fit, in words.
-pub fn replays(columns: &Columns, key: u32, order: &[u32]) -> Result<(), String> {
+pub(crate) fn replays(columns: &Columns, key: u32, order: &[u32]) -> Result<(), String> {
     let mut object = Object::new(columns.labels.clone());
     let mut taken = vec![false; columns.len()];
     let mut latest_start_ns = 0;
