@@ -10,12 +10,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        check: [lints, platforms, package, examples, pages, languages, course, stores, deploy]
+        check: [lints, platforms, package, examples, pages, languages, course, stores, adapters, deploy]
     runs-on: ubuntu-latest
     env:
       CHROMIUM: /usr/bin/google-chrome
     steps:
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
       - run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
       # As root, because some checks install and start servers.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/full ${{ matrix.check }}

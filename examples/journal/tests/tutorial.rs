@@ -116,12 +116,8 @@ fn a_failure_fits_on_a_screen_and_its_commands_reproduce_it() {
 }
 
 #[test]
+#[ignore = "needs cargo-nextest"]
 fn nextest_gets_a_command_of_its_own() {
-    let Ok(version) = Command::new("cargo").args(["nextest", "--version"]).output() else { return };
-    if !version.status.success() {
-        // cargo-nextest is not installed; the other tests do not need it.
-        return;
-    }
     let run = |command: &str| {
         let output = Command::new("sh").args(["-c", command]).current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
         assert!(!output.status.success(), "{command} passes");
