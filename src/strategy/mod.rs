@@ -140,7 +140,7 @@ pub fn assume_conclusive(run: &Run) -> TestCaseResult {
 pub fn failure(run: &Run, message: &str, path: &Path) -> TestCaseError {
     let file = path.display();
     TestCaseError::fail(match recording::save(run, path) {
-        Ok(()) => format!("{message}\nreplay: {}\n", Program::SCHISM.suggest(&format!("replay {file}"))),
+        Ok(()) => format!("{message}\nreplay: `{} replay {file}`{}\n", Program::SCHISM, Program::SCHISM.install_hint()),
         Err(error) => format!("{message}\nthe run could not be recorded in {file}: {error}"),
     })
 }

@@ -22,20 +22,21 @@ const COMMANDS: [(&str, Program); 8] = [
 
 /// Where systems are that this program does not have, on lines of its own.
 pub(crate) fn systems() -> String {
-    let (engines, programs) = (Program::EXPERIMENTS.suggest(""), Program::NODES.suggest(""));
-    let text = format!("Other engines and planted bugs are in {engines}, programs in any language in {programs}.");
-    format!("\n{}", hang("  ", &text, 2))
+    let (engines, programs) = (Program::EXPERIMENTS, Program::NODES);
+    let text = format!("Other engines and planted bugs are in `{engines}`, programs in any language in `{programs}`.");
+    format!("\n{}{}", hang("  ", &text, 2), engines.install_hint())
 }
 
 /// The other programs, for `--help`.
 pub(crate) fn programs() -> String {
     format!(
-        "More commands have programs of their own:\n  lessons, a playground: {}\n  engines, bugs: {}\n  \
-         any language, a course: {}\n  real processes: {}",
-        Program::CLASSROOM.suggest(""),
-        Program::EXPERIMENTS.suggest(""),
-        Program::NODES.suggest(""),
-        Program::REAL.suggest("real")
+        "More commands have programs of their own:\n  lessons, a playground: `{}`\n  engines, bugs: `{}`\n  \
+         any language, a course: `{}`\n  real processes: `{}`{}",
+        Program::CLASSROOM,
+        Program::EXPERIMENTS,
+        Program::NODES,
+        Program::REAL.command("real"),
+        Program::CLASSROOM.install_hint()
     )
 }
 

@@ -80,7 +80,8 @@ impl Report for ListFooter {
     fn describe(&self, text: &mut Text) {
         let program = Program::current();
         text.prose(&format!("`{program} list NAME` tells the story, `{program} compare NAME` shows it."));
-        text.entry(None, "", format!("Stories of other failures: {}.", Program::CLASSROOM.suggest("lesson list")), 0);
+        let (lessons, install) = (Program::CLASSROOM.command("lesson list"), Program::CLASSROOM.install_hint());
+        text.line(format!("Stories of other failures: `{lessons}`.{install}"));
     }
 }
 

@@ -50,10 +50,9 @@ impl Program {
             .then(|| format!("RUSTFLAGS=--cfg=tokio_unstable cargo install {package}"))
     }
 
-    /// [`command`](Program::command) in backticks, followed by the [`install_command`](Program::install_command) if there is one.
-    pub fn suggest(self, arguments: &str) -> String {
-        let install = self.install_command().map_or(String::new(), |install| format!(" ({install})"));
-        format!("`{}`{install}", self.command(arguments))
+    /// Lines to append to a message that names the program: its [`install_command`](Program::install_command), if it has one.
+    pub fn install_hint(self) -> String {
+        self.install_command().map_or(String::new(), |install| format!("\nTo install `{self}`:\n  {install}"))
     }
 }
 
