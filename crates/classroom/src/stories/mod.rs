@@ -3,7 +3,7 @@
 //!
 //! * [`list`](mod@list): every story, its name, its code and its file. To add one: `docs/GROWING.md`, "Add a story".
 //! * [`model`]: what a story's code implements. [`claim`]: prediction beside measurement.
-//! * [`file`](mod@file): the format of `stories/`. [`description`]: that of `stories/models/`.
+//! * [`file`](mod@file): the format of `stories/`. `description`: that of `stories/models/`.
 //! * [`lesson`]: text and questions for a class. [`question`]: how an answer is graded. [`trial`]: choices that can be
 //!   run.
 //! * [`case`](mod@case): a question to be solved from evidence that has a price.
