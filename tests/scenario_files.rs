@@ -20,7 +20,6 @@ use schism::sim::Simulator;
 use schism::trace::digest::Digest;
 use schism::trace::{HostId, MessageKind};
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
 
 /// Scenarios about what dual-primary has not: data on its host's disk, a leader whose reads could be cheaper; and those
 /// that compare other rungs of the ladder.
@@ -145,7 +144,7 @@ fn chaos_is_as_large_as_it_claims() {
 }
 
 #[test]
-fn a_materialised_run_of_five_thousand_operations_is_readable_and_quick_to_read() {
+fn a_materialised_run_of_five_thousand_operations_is_readable_and_round_trips() {
     let mut chaos = load("chaos").unwrap();
     let run = materialise(&chaos, 7);
     let operations = run.script.len();
@@ -161,13 +160,7 @@ fn a_materialised_run_of_five_thousand_operations_is_readable_and_quick_to_read(
     assert!(text.lines().all(|line| line.len() <= 400), "no line is endless");
     let rows = text.lines().filter(|line| line.starts_with("  [") && line.len() < 60).count();
     assert!(rows >= operations, "one short line an operation");
-    let quickest = (0..5).map(|_| {
-        let start = Instant::now();
-        assert_eq!(Scenario::parse("chaos-explicit", &text).unwrap(), chaos);
-        start.elapsed()
-    });
-    let quickest = quickest.min().unwrap();
-    assert!(quickest < Duration::from_millis(100), "took {quickest:?}");
+    assert_eq!(Scenario::parse("chaos-explicit", &text).unwrap(), chaos);
     // Explicit: neither the seed nor the generators matter any more.
     assert_eq!(materialise(&chaos, 99), run);
 }

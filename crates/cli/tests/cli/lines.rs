@@ -30,7 +30,8 @@ fn an_entry_of_a_list_goes_on_as_long_as_the_next_word_has_room() {
         let lines: Vec<&str> = out.lines().collect();
         for pair in lines.windows(2) {
             let indent = pair[1].len() - pair[1].trim_start().len();
-            if !(1..NAME).contains(&indent) {
+            // A command to paste has a line of its own.
+            if !(1..NAME).contains(&indent) || pair[1].contains("cargo install") {
                 continue;
             }
             let next = pair[1].split_whitespace().next().unwrap();
