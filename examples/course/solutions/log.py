@@ -91,9 +91,11 @@ class Log(Elections):
             self.match[src] = max(self.match[src], body["has"])
             self.next[src] = max(self.next[src], self.match[src] + 1)
             self.advance()
-        elif self.match[src] < body["lacks"] < self.next[src]:
-            self.next[src] = body["lacks"]
-            self.replicate(src)
+        elif body["lacks"] < self.next[src]:
+            self.next[src] = max(body["lacks"], self.match[src] + 1)
+            # Otherwise the reply may be an old one, and the next heartbeat is soon enough.
+            if body["lacks"] > self.match[src]:
+                self.replicate(src)
 
     def advance(self):
         """What a majority has is committed, if it is of this term (5.4.2)."""
@@ -109,9 +111,7 @@ class Log(Elections):
         if not self.follows(src, body["term"]):
             return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=0)
         if not self.fits(before, body["before_term"]):
-            return node.send(
-                src, type="append_entries_reply", term=self.term, has=None, lacks=min(before, self.last() + 1)
-            )
+            return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=self.retry_from(before))
         for index, entry in enumerate(entries, before + 1):
             if index > self.base and self.term_at(index) != entry[0]:
                 if index <= self.last():
@@ -122,6 +122,13 @@ class Log(Elections):
         self.commit = max(self.commit, min(body["commit"], has))
         self.apply()
         node.send(src, type="append_entries_reply", term=self.term, has=has, lacks=0)
+
+    def retry_from(self, before):
+        """Skips a conflicting term at once (5.3). With one round trip per entry, duplicated messages would multiply in each."""
+        index = min(before, self.last() + 1)
+        while index > self.commit + 1 and self.term_at(index - 1) == self.term_at(index):
+            index -= 1
+        return index
 
     def fits(self, before, term):
         # What was cut off is committed, and so the same everywhere.
