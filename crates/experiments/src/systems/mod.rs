@@ -3,7 +3,7 @@
 //! * [`planted`]: switchable bugs, each of which makes a system of its own.
 //! * `engines` (feature `engines`): the store on other people's engines.
 //! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha of openraft 0.10.
-//! * [`rules`]: what a node does beside its engine. `transplants`: some of the bugs, in the store on other engines.
+//! * `rules`: what a node does beside its engine. `transplants`: some of the bugs, in the store on other engines.
 
 #[cfg(feature = "engines")]
 mod engines;

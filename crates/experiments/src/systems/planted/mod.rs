@@ -4,8 +4,8 @@
 //! A system with a bug is a [`System`] of its own, named after the bug, so it runs, sweeps, replays and shrinks like
 //! any other. Nothing here says how a bug is found: all are hunted with the same nemesis and the same checks.
 //!
-//! * `raft` (feature `openraft`): bugs in the store on openraft. [`primary_backup`]: in the systems with one primary.
-//! * [`storage`]: those that are no matter of an engine.
+//! * `raft` (feature `openraft`): bugs in the store on openraft. `primary_backup`: in the systems with one primary.
+//! * `storage`: those that are no matter of an engine.
 
 pub(crate) mod primary_backup;
 #[cfg(feature = "openraft")]
