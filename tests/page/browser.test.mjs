@@ -39,7 +39,7 @@ test("the verdicts are those of the command", async () => {
     if (witness) assert.ok((await card.locator("blockquote").textContent()).includes(witness.certificate.sentence.replace(/\.$/, "")));
   }
   assert.equal(outcomes.length, 2);
-  assert.equal(await page.locator("#command").textContent(), "schism compare split-brain --seed 7 --sim turmoil");
+  assert.equal(await page.locator("#command").textContent(), "cargo run -- compare split-brain --seed 7 --sim turmoil");
   await context.close();
 });
 
