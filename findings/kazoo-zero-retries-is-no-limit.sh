@@ -1,10 +1,13 @@
 #!/usr/bin/env bash
-# kazoo 2.11.0, the Python client of ZooKeeper: `KazooRetry(max_tries=0)` no longer disables retries, it removes the limit. Up to 2.10.0
-# `max_tries` counted retries; now it counts attempts, and is compared for equality after the first. The docstring is unchanged.
-# A client that uses 0 as its `connection_retry` now reconnects, possibly with a new session and without its ephemeral nodes.
+# kazoo 2.11.0, the Python client for ZooKeeper: `KazooRetry(max_tries=0)` now removes the retry limit instead of
+# disabling retries. Up to 2.10.0, `max_tries` counted retries. It now counts attempts and is compared for equality
+# after the first one, but the docstring is unchanged. A client that uses 0 as its `connection_retry` now reconnects,
+# possibly with a new session and without its ephemeral nodes.
+#
 # Fix: use `max_tries=1` from 2.11.0 on.
 #
-# Guess before: 0 makes one attempt, and 1 makes two. Seen: so it is in 2.10.0; in 2.11.0, 0 retries until it succeeds, and 1 makes one.
+# Expected: 0 makes one attempt and 1 makes two. Observed: this holds in 2.10.0. In 2.11.0, 0 retries until success and
+# 1 makes one attempt.
 set -euo pipefail
 directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT

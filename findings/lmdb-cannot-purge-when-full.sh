@@ -1,10 +1,13 @@
 #!/usr/bin/env bash
-# LMDB, here by heed 0.23.1: a store that is full may refuse to delete, too. A deletion writes new copies of the pages that it changes,
-# and the old ones are free only after the commit. So a Raft node whose log has reached `map_size` cannot purge the half that a
-# snapshot has made useless, not even after a restart; and if each entry has a transaction of its own, the second one fails.
-# Cure: make the map larger (`resize`, or `map_size` at the next start), then purge. Or purge long before the map is full.
+# LMDB, through heed 0.23.1: deletions can fail in a full store. A deletion writes new copies of the pages that it
+# changes, and the old pages are freed only after the commit. A Raft node whose log has reached `map_size` therefore
+# cannot purge the half that a snapshot has made obsolete, even after a restart. With one transaction per entry, the
+# second deletion fails.
 #
-# Guess before: only `put` needs space; `delete_range` of half the log works. Seen: MDB_MAP_FULL.
+# Fix: enlarge the map (with `resize`, or `map_size` at the next start) before purging, or purge well before the map is
+# full.
+#
+# Expected: only `put` needs space, so `delete_range` of half the log succeeds. Observed: MDB_MAP_FULL.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
@@ -14,7 +17,7 @@ echo 'heed = "=0.23.1"' >> Cargo.toml
 cat > src/main.rs <<'RUST'
 use heed::{byteorder::BE, types::*, CommitOrAbort, EnvOpenOptions};
 
-/// Opens the log with a map of so many MiB. Appends entries until it is full; or purges 1500, so many in each transaction.
+/// Arguments: MAP_MIB [BATCH]. Appends entries until the map is full or, given BATCH, purges 1500 entries in batches of that size.
 fn main() -> heed::Result<()> {
     let numbers: Vec<u64> = std::env::args().skip(1).map(|number| number.parse().unwrap()).collect();
     let env = unsafe { EnvOpenOptions::new().map_size((numbers[0] as usize) << 20).open(".")? };

@@ -3,7 +3,7 @@
 # revision can all succeed, so compare-and-set loses updates. A bucket with one replica accepts exactly one. Upstream fixed it after 2.9.20
 # (nats-io/nats-server#4319); later releases were not tried here. Needs Debian 12's package lists.
 #
-# Guess before: exactly one update per revision succeeds. Seen: of 100 rounds with 6 clients, 39 had more than one (the number varies).
+# Expected: exactly one update per revision succeeds. Observed: of 100 rounds with 6 clients, 39 had more than one (the number varies).
 set -euo pipefail
 directory=$(mktemp -d)
 pids=()

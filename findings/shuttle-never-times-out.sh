@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# shuttle 0.9.12 and loom 0.7.3: a wait with a time-out never times out. Both try the orders in which threads may run, but in none of
-# them does `Condvar::wait_timeout` return because its time is over. A node that waits for a heartbeat, and starts an election if
-# none comes, never starts one in such a test, so whatever is wrong with its elections is not found; if none is ever sent, the test
-# fails with a deadlock that the program does not have. The documentation of both says that the method times out.
-# Cure: make the time-out a thread of its own that sets a flag and notifies.
+# shuttle 0.9.12 and loom 0.7.3: a wait with a timeout never times out. Both explore thread interleavings, but
+# `Condvar::wait_timeout` times out in none of them. A node that starts an election when no heartbeat arrives never
+# starts one in such a test, so its election bugs are not found. If no heartbeat is ever sent, the test fails with a
+# deadlock that the real program does not have. The documentation of both crates says that the method times out.
 #
-# Guess before: each order is tried with and without the time-out. Seen: in 10000 runs of shuttle, and in all of loom's, none.
+# Fix: model the timeout as a separate thread that sets a flag and notifies.
+#
+# Expected: each interleaving is explored with and without the timeout. Observed: no timeout in 10000 shuttle runs or in
+# any loom run.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
@@ -19,7 +21,7 @@ cat > src/main.rs <<'RUST'
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-/// A follower waits for a heartbeat for 1 ms, while another thread sends it. Counts how often it comes, and how often it does not.
+/// A follower waits for a heartbeat for 1 ms, while another thread sends it. Counts the arrivals and the timeouts.
 macro_rules! follower {
     ($checker:ident, $seen:expr) => {{
         use $checker::{sync::{Arc, Condvar, Mutex}, thread};

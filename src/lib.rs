@@ -1,10 +1,12 @@
-//! A consensus testbed: a key-value store on openraft runs in turmoil's deterministic network simulator, under injected faults.
+//! A consensus testbed: a key-value store on openraft runs in turmoil's deterministic network simulator, under injected
+//! faults.
 //!
 //! # Test a service
 //!
-//! The attribute [`macro@test`] turns a function that returns a [`Service`](harness::Service) into a seeded chaos test. The
-//! [`prelude`] has the names that such a test needs, [`net`] its sockets, [`host`] a node's clock and disk, and [`fault`] the faults that a
-//! scripted test can inject. `docs/TESTING.md` in the repository is the tutorial.
+//! The [`macro@test`] attribute turns a function that returns a [`Service`](harness::Service) into a seeded
+//! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
+//! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. See
+//! `docs/TESTING.md` in the repository for a tutorial.
 //!
 //! # Run a built-in system
 //!
@@ -20,24 +22,26 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The `schism` command is the package `schism-cli`. The checkers are the package [`schism_check`], which also works alone.
+//! The `schism` command is in the `schism-cli` package. The checkers are in [`schism_check`], which can also be used on
+//! its own.
 //!
 //! # Features
 //!
-//! * `interpose` (default): on Linux with glibc, tokio's scheduler, hash maps and the system clock follow the seed. Other platforms need
-//!   `--cfg tokio_unstable`.
+//! * `interpose` (default): on Linux with glibc, makes tokio's scheduler, hash maps and the system clock deterministic.
+//!   Other platforms need `--cfg tokio_unstable`.
 //! * `openraft`: the built-in Raft store, and wrappers for testing applications on openraft 0.9.
-//! * `proptest`: the module `strategy`, with proptest strategies for fault schedules.
-//! * `files`: a directory for each node on a simulated disk (Linux).
+//! * `proptest`: the `strategy` module, with proptest strategies for fault schedules.
+//! * `files`: a data directory on a simulated disk for each node (Linux only).
 //! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.
 //!
-//! Items that this documentation hides exist for the other crates of the testbed, and may change in any release.
+//! Items marked `#[doc(hidden)]` are for the testbed's own crates and may change in any release.
 
-// Documentation is made without the compiler's flags.
+// rustdoc does not receive `RUSTFLAGS`.
 #[cfg(not(any(tokio_unstable, all(feature = "interpose", target_os = "linux", target_env = "gnu"), doc, doctest)))]
 compile_error!(
-    "no seed would replay. On Linux: enable the default feature `interpose` of schism. Elsewhere, in .cargo/config.toml: \
-     [build] rustflags = [\"--cfg\", \"tokio_unstable\"] (a RUSTFLAGS variable overrides it)"
+    "runs would not be deterministic. On Linux, enable schism's default feature `interpose`. On other platforms, \
+     add to .cargo/config.toml: [build] rustflags = [\"--cfg\", \"tokio_unstable\"] (the RUSTFLAGS environment \
+     variable overrides this setting)"
 );
 
 #[doc(hidden)]
@@ -67,7 +71,7 @@ pub use schism_sim::sim;
 #[doc(no_inline)]
 pub use schism_trace::{self as trace, rng};
 
-/// Faults as data. `docs/FAULTS.md` in the repository describes each kind.
+/// Fault definitions. See `docs/FAULTS.md` in the repository for a description of each kind.
 pub mod fault {
     #[doc(inline)]
     pub use schism_sim::fault::kinds;

@@ -1,35 +1,35 @@
-//! A node that answers itself at once and for ever is stopped, and no other node with it.
+//! Tests that a livelocked node is stopped without affecting other nodes.
 
-use schism::fault::fold::{SiteShape, Topology};
-use schism::fault::model::{Chaos, Schedule};
+use schism::fault::active_faults::{SiteSpec, Topology};
+use schism::fault::model::{MessageChaos, Schedule};
 use schism::host::Host;
-use schism::host::task::Process;
-use schism::sim::{SimulationError, World, simulate};
-use schism::trace::{HostId, What};
+use schism::host::task::ProcessFuture;
+use schism::sim::{SimulationError, SimulationSpec, simulate};
+use schism::trace::{EventKind, HostId};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The first node goes on without any time passing.
-fn spinning(host: Host) -> Process {
+/// A process in which n1 loops forever without time advancing.
+fn spinning(host: Host) -> ProcessFuture {
     Box::pin(async move {
         while host.id() == HostId(1) {
-            host.record(What::Sync { writes: 1 });
+            host.record(EventKind::Sync { writes: 1 });
             tokio::task::yield_now().await;
         }
         std::future::pending().await
     })
 }
 
-fn world(duration_ms: u64) -> World {
-    let site = SiteShape { name: "here".into(), nodes: 2, clients: false, witness: false };
-    let topology = Topology::of([site]);
-    World {
+fn sim_config(duration_ms: u64) -> SimulationSpec {
+    let site = SiteSpec { name: "here".into(), nodes: 2, clients: false, witness: false };
+    let topology = Topology::from_sites([site]);
+    SimulationSpec {
         simulator: schism::sim::Simulator::Turmoil,
         seed: 1,
         tick_ms: 1,
         duration_ms,
-        latency_ns: vec![1_000_000; topology.hosts() * topology.hosts()],
-        baseline: Chaos::default(),
+        latency_ns: vec![1_000_000; topology.host_count() * topology.host_count()],
+        baseline: MessageChaos::default(),
         schedule: Schedule { faults: Vec::new() },
         message_faults: None,
         topology,
@@ -37,28 +37,29 @@ fn world(duration_ms: u64) -> World {
 }
 
 #[test]
-fn a_node_that_goes_on_for_ever_at_one_instant_panics() {
-    let (evidence, ()) = simulate(&world(100), &Rc::new(spinning)).unwrap();
-    assert_eq!(evidence.panics.len(), 1, "it starts again a second later, which is after the end");
-    let panic = &evidence.panics[0];
+fn livelocked_node_panics() {
+    let (output, ()) = simulate(&sim_config(100), &Rc::new(spinning)).unwrap();
+    assert_eq!(output.panics.len(), 1, "the restart a second later is after the end of the run");
+    let panic = &output.panics[0];
     assert_eq!((panic.host, panic.t_ns), (HostId(1), 0));
-    assert!(panic.said.contains("livelock: 100001 events of n1 at one instant"), "{}", panic.said);
-    assert_eq!(evidence.ended_ns, 100_000_000, "the others lived on");
+    assert!(panic.message.contains("livelock: n1 recorded 100001 events at one instant"), "{}", panic.message);
+    assert_eq!(output.ended_ns, 100_000_000, "the other nodes should keep running");
 }
 
-/// Its nodes record more than can be kept, though some time passes now and then.
-fn chattering(host: Host) -> Process {
+/// A process that exceeds the event limit even though time advances.
+fn flooding(host: Host) -> ProcessFuture {
     Box::pin(async move {
         loop {
-            (0..50_000).for_each(|_| host.record(What::Sync { writes: 1 }));
+            (0..50_000).for_each(|_| host.record(EventKind::Sync { writes: 1 }));
             host.sleep(Duration::from_millis(1)).await;
         }
     })
 }
 
 #[test]
-fn a_run_that_comes_to_more_events_than_are_kept_is_given_up() {
-    let error = simulate(&world(3_600_000), &Rc::new(chattering)).err().expect("an hour of this is too much");
-    assert!(matches!(error, SimulationError::TooLong { after_s: 0, of_s: 3600 }), "{error}");
-    assert!(error.to_string().contains("more events than are kept (5000000) after 0 of 3600 simulated seconds"));
+fn run_exceeding_event_limit_is_aborted() {
+    let error =
+        simulate(&sim_config(3_600_000), &Rc::new(flooding)).err().expect("the run should exceed the event limit");
+    assert!(matches!(error, SimulationError::TooManyEvents { after_s: 0, of_s: 3600 }), "{error}");
+    assert!(error.to_string().contains("exceeded the limit of 5000000 events after 0 of 3600 simulated seconds"));
 }

@@ -1,4 +1,4 @@
-//! All integration tests, one binary: openraft is monomorphised once.
+//! All integration tests, in one binary so that openraft is monomorphized only once.
 
 #![allow(
     clippy::disallowed_types,
@@ -8,24 +8,25 @@
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
-    "the tests must be built with `--cfg tokio_unstable`, or no seed replays. The repository's .cargo/config.toml \
-     sets it, but a RUSTFLAGS variable or a config of your own replaces that: add `--cfg tokio_unstable` there."
+    "the tests must be built with `--cfg tokio_unstable`, or seeds do not replay; the repository's \
+     .cargo/config.toml sets it, but RUSTFLAGS or your own config overrides that, so add `--cfg tokio_unstable` \
+     there"
 );
 
-mod aimed;
 mod database;
-mod events;
+mod event_format;
 mod faults;
 mod harness;
-mod leaks;
-mod links;
+mod link_faults;
 mod livelock;
+mod nondeterminism;
 mod properties;
 mod regressions;
-mod sale;
 mod scenario_errors;
 mod scenario_files;
 mod simulators;
 mod storage;
 mod streams;
+mod ticket_sale;
 mod tidy;
+mod triggers;

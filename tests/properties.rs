@@ -1,19 +1,19 @@
-//! Properties beyond those of `split_brain.rs`: other cluster layouts, every kind of network and process fault, and duplicated
-//! messages. `PROPTEST_CASES` and `PROPTEST_RNG_SEED` apply.
+//! Property tests that extend those in `split_brain.rs` to other cluster layouts, every kind of network and process
+//! fault, and duplicated messages. `PROPTEST_CASES` and `PROPTEST_RNG_SEED` apply.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseResult;
 use schism::check::CheckName;
-use schism::fault::model::Chaos;
-use schism::run::{Options, Run, System, run};
+use schism::fault::model::MessageChaos;
+use schism::run::{CompletedRun, RunOptions, System, run};
 use schism::scenario::{Scenario, Site};
-use schism::strategy::{any_fault, assume_conclusive, config, failure};
-use schism::trace::{HostId, MessageKind, Role, What};
+use schism::strategy::{any_fault, assume_conclusive, config, record_failure};
+use schism::trace::{EventKind, HostId, MessageKind, Role};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// A scenario without faults, with this many nodes in each site.
+/// Returns a scenario without faults that has the given number of nodes in each site.
 fn cluster(nodes_per_site: &[u16]) -> Scenario {
     let text = r#"
         version = 1
@@ -29,10 +29,11 @@ fn cluster(nodes_per_site: &[u16]) -> Scenario {
     Scenario { sites: (1..).zip(nodes_per_site).map(site).collect(), ..scenario.clone() }
 }
 
-/// A cluster with one of these layouts, a workload, background message faults, and up to `max_faults` other faults.
+/// Generates scenarios with one of `layouts`, a workload, background message faults and up to `max_faults` other
+/// faults.
 fn scenarios(layouts: &'static [&'static [u16]], max_faults: usize) -> impl Strategy<Value = Scenario> {
     let messages = (0..30_000u32, 0..100_000u32, 0..60_000u32, 0..4u64).prop_map(
-        |(loss_ppm, reorder_ppm, duplicate_ppm, jitter_ms)| Chaos {
+        |(loss_ppm, reorder_ppm, duplicate_ppm, jitter_ms)| MessageChaos {
             loss_ppm,
             reorder_ppm,
             reorder_ms: 60,
@@ -51,11 +52,15 @@ fn scenarios(layouts: &'static [&'static [u16]], max_faults: usize) -> impl Stra
 
 const LAYOUTS: &[&[u16]] = &[&[3], &[1, 1, 1], &[3, 2], &[2, 2, 1]];
 
-/// Requires a conclusive run in which none of the checks that `is_required` selects has failed.
-fn holds(property: &str, run: &Run, is_required: fn(CheckName) -> bool) -> TestCaseResult {
+/// Asserts that the run is conclusive and passes every check that `is_required` selects.
+fn assert_checks_pass(property: &str, run: &CompletedRun, is_required: fn(CheckName) -> bool) -> TestCaseResult {
     if let Some(violation) = run.outcome.violations.iter().find(|violation| is_required(violation.check)) {
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{property}.toml"));
-        return Err(failure(run, &format!("{}: {}", violation.check.name(), violation.certificate.sentence), &path));
+        return Err(record_failure(
+            run,
+            &format!("{}: {}", violation.check.name(), violation.certificate.sentence),
+            &path,
+        ));
     }
     assume_conclusive(run)
 }
@@ -65,43 +70,43 @@ proptest! {
 
     #[test]
     fn raft_is_safe_under_every_kind_of_fault(scenario in scenarios(LAYOUTS, 4), seed: u64) {
-        let run = run(&scenario, System::RAFT, seed, &Options::default()).unwrap();
-        holds("raft_is_safe", &run, CheckName::is_safety)?;
+        let run = run(&scenario, System::RAFT, seed, &RunOptions::default()).unwrap();
+        assert_checks_pass("raft_is_safe", &run, CheckName::is_safety)?;
     }
 
     #[test]
     fn raft_is_live_after_every_kind_of_fault(scenario in scenarios(LAYOUTS, 4), seed: u64) {
-        let run = run(&scenario, System::RAFT, seed, &Options::default()).unwrap();
-        holds("raft_is_live", &run, CheckName::is_liveness)?;
+        let run = run(&scenario, System::RAFT, seed, &RunOptions::default()).unwrap();
+        assert_checks_pass("raft_is_live", &run, CheckName::is_liveness)?;
     }
 
     #[test]
     fn raft_passes_every_check_under_message_faults_alone(scenario in scenarios(LAYOUTS, 0), seed: u64) {
-        let run = run(&scenario, System::RAFT, seed, &Options::default()).unwrap();
-        holds("raft_under_message_faults", &run, |_| true)?;
+        let run = run(&scenario, System::RAFT, seed, &RunOptions::default()).unwrap();
+        assert_checks_pass("raft_under_message_faults", &run, |_| true)?;
     }
 
-    /// Messages are lost, late and duplicated, but no node is silent for long enough to be taken for crashed.
+    /// Messages are lost, delayed and duplicated, but no node is silent long enough to be suspected of having crashed.
     #[test]
     fn dual_primary_passes_every_check_without_a_partition(scenario in scenarios(&[&[3, 2]], 0), seed: u64) {
-        let run = run(&scenario, System::DUAL_PRIMARY, seed, &Options::default()).unwrap();
-        holds("dual_primary_without_partition", &run, |_| true)?;
+        let run = run(&scenario, System::DUAL_PRIMARY, seed, &RunOptions::default()).unwrap();
+        assert_checks_pass("dual_primary_without_partition", &run, |_| true)?;
     }
 }
 
-/// Whether a request of this kind was handled by a node that had already moved to a higher term than the
-/// sender had when it sent it.
-fn handles_stale(run: &Run, kind: MessageKind) -> bool {
+/// Returns `true` if a request of this kind was delivered to a node whose term was higher than the sender's at the time
+/// of sending.
+fn has_stale_delivery(run: &CompletedRun, kind: MessageKind) -> bool {
     let mut terms: BTreeMap<HostId, u64> = BTreeMap::new();
     let mut sent_in = BTreeMap::new();
     run.trace.events.iter().any(|event| {
         let term = terms.entry(event.host).or_default();
-        match event.what {
-            What::Vote { term: now, .. } => *term = now,
-            What::Send { message, class, .. } if class == kind => {
+        match event.kind {
+            EventKind::Vote { term: now, .. } => *term = now,
+            EventKind::Send { message, class, .. } if class == kind => {
                 sent_in.insert(message, *term);
             }
-            What::Deliver { message, class, .. } if class == kind => {
+            EventKind::Deliver { message, class, .. } if class == kind => {
                 return sent_in.get(&message).is_some_and(|sent| *term > *sent);
             }
             _ => {}
@@ -113,11 +118,11 @@ fn handles_stale(run: &Run, kind: MessageKind) -> bool {
 #[test]
 fn stale_append_entries_and_votes_reach_openraft() {
     let chaos = schism::scenario::load("chaos").unwrap();
-    let runs = (0..8).map(|seed| run(&chaos, System::RAFT, seed, &Options::default()).unwrap());
+    let runs = (0..8).map(|seed| run(&chaos, System::RAFT, seed, &RunOptions::default()).unwrap());
     let (mut append, mut vote) = (false, false);
     for run in runs {
-        append |= handles_stale(&run, MessageKind::AppendEntries);
-        vote |= handles_stale(&run, MessageKind::Vote);
+        append |= has_stale_delivery(&run, MessageKind::AppendEntries);
+        vote |= has_stale_delivery(&run, MessageKind::Vote);
         if append && vote {
             return;
         }
@@ -126,9 +131,9 @@ fn stale_append_entries_and_votes_reach_openraft() {
 }
 
 #[test]
-fn a_leader_is_seen_as_primary_exactly_once_per_term() {
-    let run = run(&cluster(&[3]), System::RAFT, 1, &Options::default()).unwrap();
-    let primaries =
-        run.trace.events.iter().filter(|event| matches!(event.what, What::Role { role: Role::Primary, .. }));
-    assert_eq!(primaries.count(), 1);
+fn leader_role_is_recorded_once_per_term() {
+    let run = run(&cluster(&[3]), System::RAFT, 1, &RunOptions::default()).unwrap();
+    let leaders =
+        run.trace.events.iter().filter(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }));
+    assert_eq!(leaders.count(), 1);
 }

@@ -1,60 +1,60 @@
-//! A bad scenario file gets an error that points at the line and says what is allowed.
+//! Tests that an invalid scenario file produces an error that points to the line and states what is allowed.
 
 use schism::scenario::{Scenario, load};
 
-/// A sound file, to be spoilt one line at a time.
-const GOOD: &str = include_str!("scenario_errors/lesson.toml");
+/// A valid file that the tests break one line at a time.
+const VALID: &str = include_str!("scenario_errors/lesson.toml");
 
 const SYSTEMS: [&str; 2] = ["raft", "dual-primary"];
 
-/// The plain text of the error that the file gets once `from` is replaced by `to`.
-fn spoilt(from: &str, to: &str) -> String {
-    assert_eq!(GOOD.matches(from).count(), 1, "`{from}` must be in the file once");
-    let text = GOOD.replacen(from, to, 1);
-    match Scenario::parse_for("lesson.toml", &text, Some(&SYSTEMS)) {
+/// Replaces `from` with `to` in the valid file and returns the resulting error as plain text.
+fn error_after_replacing(from: &str, to: &str) -> String {
+    assert_eq!(VALID.matches(from).count(), 1, "`{from}` should occur exactly once");
+    let text = VALID.replacen(from, to, 1);
+    match Scenario::parse_for_systems("lesson.toml", &text, Some(&SYSTEMS)) {
         Ok(_) => panic!("`{to}` was accepted"),
-        Err(error) => error.plain(),
+        Err(error) => error.to_plain_text(),
     }
 }
 
 #[test]
-fn the_sound_file_is_accepted() {
-    Scenario::parse_for("lesson.toml", GOOD, Some(&SYSTEMS)).unwrap();
+fn valid_file_is_accepted() {
+    Scenario::parse_for_systems("lesson.toml", VALID, Some(&SYSTEMS)).unwrap();
 }
 
-/// Each `replace [FROM, TO]` line of the snapshot is one mistake, and the error follows it. To add a case, add such a line and
-/// run the test with `SNAPSHOTS=overwrite`.
+/// Each `replace [FROM, TO]` line of the snapshot introduces one mistake and is followed by its error. To add a case,
+/// add such a line and run the test with `SNAPSHOTS=overwrite`.
 #[test]
-fn every_mistake_points_at_its_line_and_says_what_is_allowed() {
+fn errors_show_location_and_allowed_values() {
     let cases = include_str!("scenario_errors/mistakes.txt").lines().filter_map(|line| line.strip_prefix("replace "));
     let error = |case: &str| {
         let [from, to]: [String; 2] = serde_json::from_str(case).unwrap();
-        format!("replace {case}\n{}\n", spoilt(&from, &to))
+        format!("replace {case}\n{}\n", error_after_replacing(&from, &to))
     };
     let errors: Vec<String> = cases.map(error).collect();
     snapbox::assert_data_eq!(errors.join("\n"), snapbox::file!["scenario_errors/mistakes.txt"].raw());
 }
 
 #[test]
-fn the_format_itself_knows_no_system() {
-    Scenario::parse("lesson.toml", &GOOD.replace("[expect.raft]", "[expect.rafd]")).unwrap();
+fn parser_accepts_any_system_name() {
+    Scenario::parse("lesson.toml", &VALID.replace("[expect.raft]", "[expect.rafd]")).unwrap();
 }
 
 #[test]
-fn a_file_is_loaded_by_its_path() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("lesson.toml");
-    std::fs::write(&path, GOOD).unwrap();
+fn file_is_loaded_by_path() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("lesson.toml");
+    std::fs::write(&path, VALID).unwrap();
     assert_eq!(load(path.to_str().unwrap()).unwrap().name, "lesson");
     std::fs::write(&path, b"\xff").unwrap();
-    assert!(load(path.to_str().unwrap()).unwrap_err().plain().contains("cannot be read"));
+    assert!(load(path.to_str().unwrap()).unwrap_err().to_plain_text().contains("cannot be read"));
 }
 
 #[test]
-fn every_count_has_a_bound_and_says_which() {
-    for (from, to, part) in [
-        ("name = \"east\"\n", &format!("name = \"{}\"\n", "e".repeat(65)), "is no name for a site"),
-        ("title = \"A lesson\"", &format!("title = \"{}\"", "a".repeat(201)), "a title of 201 characters"),
+fn errors_state_the_exceeded_limit() {
+    for (from, to, expected) in [
+        ("name = \"east\"\n", &format!("name = \"{}\"\n", "e".repeat(65)), "invalid site name"),
+        ("title = \"A lesson\"", &format!("title = \"{}\"", "a".repeat(201)), "title is too long (201 characters)"),
         (
             "fault = \"kill\"\ntarget = \"n2\"",
             &format!("fault = \"hold\"\na = [{}]\nb = [\"n2\"]", "\"n1\",".repeat(100)),
@@ -66,36 +66,39 @@ fn every_count_has_a_bound_and_says_which() {
             "100 kinds of message",
         ),
     ] {
-        let error = spoilt(from, to);
-        assert!(error.contains(part), "{error}");
+        let error = error_after_replacing(from, to);
+        assert!(error.contains(expected), "{error}");
     }
     let fault = "[[faults]]\nat_ms = 6000\nfault = \"kill\"\ntarget = \"n2\"\n";
-    let error = spoilt(fault, &fault.repeat(2_000));
-    assert!(error.contains("2001 faults are too many") && error.contains("allowed: 2000"), "{error}");
-    // Fourteen seconds of flapping at every millisecond may be run, two minutes may not.
+    let error = error_after_replacing(fault, &fault.repeat(2_000));
+    assert!(error.contains("too many faults (2001)") && error.contains("allowed: 2000"), "{error}");
+    // Flapping every millisecond is allowed for 14 seconds, but not for two minutes.
     let flapping = "fault = \"flapping\"\ngroups = [[\"n1\"], [\"n2\"]]\ndown_ms = 1\nup_ms = 1";
-    let text = GOOD.replacen("fault = \"kill\"\ntarget = \"n2\"", flapping, 1);
+    let text = VALID.replacen("fault = \"kill\"\ntarget = \"n2\"", flapping, 1);
     Scenario::parse("lesson.toml", &text).unwrap();
     let longer = text.replacen("duration_ms = 20000\n", "duration_ms = 120000\n", 1);
-    let error = Scenario::parse("lesson.toml", &longer).unwrap_err().plain();
-    assert!(error.contains("links go up or down 120002 times") && error.contains("allowed: 100000"), "{error}");
+    let error = Scenario::parse("lesson.toml", &longer).unwrap_err().to_plain_text();
+    assert!(error.contains("too many link state changes (120002)") && error.contains("allowed: 100000"), "{error}");
 }
 
 #[test]
-fn a_file_with_too_much_in_it_is_refused_before_it_is_read() {
-    let text = format!("{GOOD}\nstory = [{}]", "1,".repeat(1_500_000));
-    let error = Scenario::parse("lesson.toml", &text).unwrap_err().plain();
+fn oversized_file_is_rejected_before_parsing() {
+    let text = format!("{VALID}\nstory = [{}]", "1,".repeat(1_500_000));
+    let error = Scenario::parse("lesson.toml", &text).unwrap_err().to_plain_text();
     assert!(error.contains("allowed: 16777216 bytes, 1500000 values"), "{error}");
 }
 
 #[test]
-fn a_line_that_nobody_could_read_is_not_shown() {
-    let error = spoilt("title = \"A lesson\"", &format!("title = \"{}\"", "a".repeat(1_000_000)));
-    assert_eq!(error, "lesson.toml:3:9: a title of 1000000 characters\nhelp: allowed: 200; `story` may be long");
+fn overlong_line_is_omitted_from_error() {
+    let error = error_after_replacing("title = \"A lesson\"", &format!("title = \"{}\"", "a".repeat(1_000_000)));
+    assert_eq!(
+        error,
+        "lesson.toml:3:9: title is too long (1000000 characters)\nhelp: allowed: up to 200 characters; put longer text in `description`"
+    );
 }
 
 #[test]
-fn what_would_act_on_a_terminal_is_not_shown_as_it_is() {
-    let error = spoilt("name = \"east\"\n", "name = \"e\\u001b]0;st\"\n # \u{1b}[2J\n");
+fn terminal_escapes_are_not_printed() {
+    let error = error_after_replacing("name = \"east\"\n", "name = \"e\\u001b]0;st\"\n # \u{1b}[2J\n");
     assert!(!error.contains('\u{1b}'), "{error:?}");
 }

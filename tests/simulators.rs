@@ -1,41 +1,46 @@
-//! The two simulators agree. Each is an independent implementation of latency, partitions and crashes, so each tests the other.
+//! Tests that the two simulators agree. Each implements latency, partitions and crashes independently, so each checks
+//! the other.
 //!
 //! `SCHISM_SEEDS=20 cargo test simulators -- --nocapture` runs more seeds, and prints the differences in availability.
 
-use schism::check::primaries::tenures;
-use schism::rng::seeds::Seeds;
-use schism::run::compare::unmet;
-use schism::run::{Options, Run, Served, Simulator, System, run};
-use schism::scenario::{Safety, Scenario, catalogue, load};
-use schism::trace::{DropReason, HostId, What};
+use schism::check::leadership::tenures;
+use schism::rng::seeds::SeedRange;
+use schism::run::compare::unmet_expectations;
+use schism::run::{CompletedRun, OperationCounts, RunOptions, Simulator, System, run};
+use schism::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
+use schism::trace::{DropReason, EventKind, HostId};
 use std::collections::BTreeMap;
 
 const SIMULATORS: [Simulator; 2] = [Simulator::Turmoil, Simulator::Fast];
 
-fn run_on(simulator: Simulator, scenario: &Scenario, system: System, seed: u64) -> Run {
-    let run = run(&scenario.clone().with_simulator(simulator), system, seed, &Options::default()).unwrap();
+fn run_on(simulator: Simulator, scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
+    let run = run(&scenario.clone().with_simulator(simulator), system, seed, &RunOptions::default()).unwrap();
     assert_eq!(run.outcome.sim, Some(simulator));
     run
 }
 
-/// Runs every shipped scenario on both simulators, and compares verdicts and availability.
+/// Runs every built-in scenario on both simulators and compares verdicts and availability.
 fn assert_simulators_agree(system: System) {
-    let seeds = Seeds::from_environment(1).expect("SCHISM_SEEDS is a range or a count");
+    let seeds = SeedRange::from_env(1).expect("SCHISM_SEEDS should be a range or a count");
     let (mut errors, mut gaps) = (Vec::new(), Vec::new());
-    for scenario in catalogue() {
+    for scenario in built_in_scenarios() {
         let mut served_percent = |simulator, seed| {
             let outcome = run_on(simulator, &scenario, system, seed).outcome;
             if let Some(expected) = scenario.expect.get(system.name()) {
-                let mut problems = unmet(&scenario, &outcome);
-                // A nemesis may draw a schedule that tests too little; a written one must not, unless it says so.
-                if expected.safety == Safety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none() {
-                    problems.extend(outcome.inconclusive.iter().map(|why| format!("inconclusive: {why}")));
+                let mut problems = unmet_expectations(&scenario, &outcome);
+                // A generated schedule may be inconclusive. A handwritten one must not be, unless the scenario
+                // tolerates it.
+                if expected.safety == ExpectedSafety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none()
+                {
+                    problems.extend(outcome.inconclusive.iter().map(|reason| format!("inconclusive: {reason}")));
                 }
                 errors.extend(
-                    problems.iter().map(|why| format!("{} --seed {seed} --sim {simulator}: {why}", scenario.name)),
+                    problems
+                        .iter()
+                        .map(|reason| format!("{} --seed {seed} --sim {simulator}: {reason}", scenario.name)),
                 );
             }
-            let Served { offered, served_in_time, .. } = outcome.served("run");
+            let OperationCounts { offered, served_in_time, .. } = outcome.operation_counts("run");
             100.0 * served_in_time as f64 / offered as f64
         };
         let difference = |seed| served_percent(Simulator::Turmoil, seed) - served_percent(Simulator::Fast, seed);
@@ -45,7 +50,7 @@ fn assert_simulators_agree(system: System) {
             scenario.name
         );
         println!("{line}");
-        // Single runs differ by who wins an election, so only many seeds can show a systematic difference.
+        // Single runs vary with the election winner, so only many seeds can show a systematic difference.
         if seeds.count() >= 10 && mean.abs() > 1.0 + 4.0 * error {
             errors.push(line);
         }
@@ -64,20 +69,20 @@ fn mean_and_standard_error(samples: &[f64]) -> (f64, f64) {
 }
 
 #[test]
-fn raft_behaves_as_expected_on_both() {
+fn raft_meets_expectations_on_both_simulators() {
     assert_simulators_agree(System::RAFT);
 }
 
 #[test]
-fn dual_primary_behaves_as_expected_on_both() {
+fn dual_primary_meets_expectations_on_both_simulators() {
     assert_simulators_agree(System::DUAL_PRIMARY);
 }
 
 #[test]
-fn split_brain_cuts_off_the_raft_leader_and_the_majority_elects_another() {
+fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
     let scenario = load("split-brain").unwrap();
     let partition = &scenario.faults[0];
-    let [from_ns, until_ns] = [partition.at_ms, partition.ends_ms().unwrap()].map(|ms| ms * 1_000_000);
+    let [from_ns, until_ns] = [partition.at_ms, partition.end_ms().unwrap()].map(|ms| ms * 1_000_000);
     for simulator in SIMULATORS {
         let raft = run_on(simulator, &scenario, System::RAFT, 7);
         let site_sizes_of_leaders = |t_ns: u64| -> Vec<u16> {
@@ -86,14 +91,14 @@ fn split_brain_cuts_off_the_raft_leader_and_the_majority_elects_another() {
             leaders.map(|tenure| scenario.sites[raft.plan.world.topology.site_of(tenure.node).unwrap()].nodes).collect()
         };
         assert_eq!(site_sizes_of_leaders(from_ns), [2]);
-        assert_eq!(site_sizes_of_leaders(until_ns - 1), [2, 3], "a stale leader and a new one");
+        assert_eq!(site_sizes_of_leaders(until_ns - 1), [2, 3], "expected a stale leader and a new one");
         assert_eq!(raft.outcome.two_writers_s, 0.0);
         let two_writers_s = run_on(simulator, &scenario, System::DUAL_PRIMARY, 7).outcome.two_writers_s;
         assert!((10.0..12.0).contains(&two_writers_s), "{two_writers_s}");
     }
 }
 
-/// A cluster of two sites, with latencies that the tick of the file does not divide.
+/// Returns a two-site scenario whose WAN latency is not a multiple of its tick.
 fn two_sites(faults: &str) -> Scenario {
     let text = format!(
         r#"
@@ -118,14 +123,14 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
     let mut delivered = 0;
     // Earlier messages also wait for their connection.
     for event in run.trace.events.iter().filter(|event| (3_000_000_000..6_000_000_000).contains(&event.t_ns)) {
-        match event.what {
-            What::Send { message, .. } => drop(sent_ns.insert(message, event.t_ns)),
-            What::Deliver { from, message, .. } if sent_ns.contains_key(&message) => {
+        match event.kind {
+            EventKind::Send { message, .. } => drop(sent_ns.insert(message, event.t_ns)),
+            EventKind::Deliver { from, message, .. } if sent_ns.contains_key(&message) => {
                 let latency_ns = scenario.one_way_ns(&run.plan.world.topology, from, event.host);
                 assert_eq!(event.t_ns - sent_ns[&message], latency_ns, "{event:?}");
                 delivered += 1;
             }
-            What::Drop { .. } => panic!("nothing is lost without faults: {event:?}"),
+            EventKind::Drop { .. } => panic!("no message should be dropped without faults: {event:?}"),
             _ => {}
         }
     }
@@ -133,7 +138,7 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
 }
 
 #[test]
-fn turmoil_drops_one_direction_of_a_one_way_partition_and_the_trace_records_it() {
+fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
     let (n1, n3) = (HostId(1), HostId(3));
     let is_during = |t_ns: u64| (2_000_000_000..4_000_000_000).contains(&t_ns);
     for (from, to) in [(n1, n3), (n3, n1)] {
@@ -144,11 +149,13 @@ fn turmoil_drops_one_direction_of_a_one_way_partition_and_the_trace_records_it()
         let run = run_on(Simulator::Turmoil, &two_sites(&fault), System::RAFT, 1);
         let mut dropped = 0;
         for event in &run.trace.events {
-            match event.what {
-                What::Deliver { from: sender, .. } | What::Discard { from: sender, .. } if is_during(event.t_ns) => {
+            match event.kind {
+                EventKind::Deliver { from: sender, .. } | EventKind::Discard { from: sender, .. }
+                    if is_during(event.t_ns) =>
+                {
                     assert_ne!((sender, event.host), (from, to), "{event:?}");
                 }
-                What::Drop { to: receiver, reason: DropReason::Cut, .. } => {
+                EventKind::Drop { to: receiver, reason: DropReason::Partition, .. } => {
                     assert_eq!((event.host, receiver), (from, to), "{event:?}");
                     dropped += 1;
                 }

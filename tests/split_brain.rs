@@ -1,4 +1,5 @@
-//! The central result: under generated partitions, reordering, loss and crashes, Raft never split-brains, and dual-primary does.
+//! The main result: under generated partitions, reordering, loss and crashes, Raft never has a split-brain, whereas
+//! dual-primary does.
 //!
 //! Every case runs a five-node cluster and its clients on turmoil's network.
 //!
@@ -7,22 +8,26 @@
 //! PROPTEST_CASES=1000 PROPTEST_RNG_SEED=1 cargo test --test split_brain
 //! ```
 //!
-//! A failing case is shrunk, persisted in `tests/split_brain.proptest-regressions`, and printed with its replay command.
+//! A failing case is shrunk, persisted in `tests/split_brain.proptest-regressions`, and printed with its replay
+//! command.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestError, TestRunner};
 use schism::check::CheckName;
-use schism::fault::model::{Chaos, Fault, FaultKind};
-use schism::run::{Options, Outcome, Run, Simulator, System};
-use schism::scenario::{self, Scenario, Situation};
-use schism::strategy::{assume_conclusive, config, failure};
-use schism::strategy::{crash, leader_isolation, loss, one_way_partition, partition, reordering, site_partition};
+use schism::fault::model::{Fault, FaultKind, MessageChaos};
+use schism::run::{CompletedRun, RunOptions, RunOutcome, Simulator, System};
+use schism::scenario::{self, CoveragePoint, Scenario};
+use schism::strategy::{assume_conclusive, config, record_failure};
+use schism::strategy::{
+    crash, leader_isolation, message_loss, one_way_partition, partition, reordering, site_partition,
+};
 use std::cell::RefCell;
 use std::path::Path;
 
-/// The cluster of the `split-brain` scenario: two nodes in the west, where the first leader is, and three in the east.
+/// Returns the cluster of the `split-brain` scenario: two nodes in the west, including the first leader, and three in
+/// the east.
 fn cluster() -> Scenario {
     let mut scenario = scenario::load("split-brain").unwrap();
     scenario.faults.clear();
@@ -32,13 +37,14 @@ fn cluster() -> Scenario {
     scenario
 }
 
-/// A partition between the sites that lasts long enough for a takeover, and for clients to write on both sides.
+/// Generates a partition between the sites that lasts long enough for a takeover and for writes on both sides.
 fn long_partition() -> impl Strategy<Value = Fault> {
     let min_ms = 3 * cluster().takeover_ms();
     site_partition(&cluster()).prop_map(move |fault| Fault { for_ms: fault.for_ms.max(Some(min_ms)), ..fault })
 }
 
-/// One to five faults, which may overlap. proptest shrinks towards fewer faults, and towards the kinds that are listed first.
+/// Generates one to five faults, which may overlap. proptest shrinks towards fewer faults and towards the kinds listed
+/// first.
 fn schedule() -> impl Strategy<Value = Vec<Fault>> {
     let cluster = cluster();
     let fault = prop_oneof![
@@ -47,25 +53,25 @@ fn schedule() -> impl Strategy<Value = Vec<Fault>> {
         one_way_partition(&cluster),
         leader_isolation(&cluster),
         reordering(&cluster),
-        loss(&cluster),
+        message_loss(&cluster),
         crash(&cluster),
     ];
     vec(fault, 1..=5)
 }
 
-/// Runs a system under a schedule. In addition, a few messages are lost and reordered throughout.
-fn run(system: System, faults: &[Fault], seed: u64) -> Run {
-    let messages = Chaos { loss_ppm: 2_000, reorder_ppm: 10_000, reorder_ms: 30, ..Chaos::NONE };
+/// Runs a system under a fault schedule, with a low rate of background message loss and reordering.
+fn run(system: System, faults: &[Fault], seed: u64) -> CompletedRun {
+    let messages = MessageChaos { loss_ppm: 2_000, reorder_ppm: 10_000, reorder_ms: 30, ..MessageChaos::NONE };
     let scenario = Scenario { faults: faults.to_vec(), messages, ..cluster() };
-    let run = schism::run::run(&scenario, system, seed, &Options::default()).unwrap();
+    let run = schism::run::run(&scenario, system, seed, &RunOptions::default()).unwrap();
     assert_eq!(run.outcome.sim, Some(Simulator::Turmoil));
     run
 }
 
-/// Fails the case, and records its run for `schism replay`.
-fn fail(property: &str, run: &Run, message: &str) -> Result<(), TestCaseError> {
+/// Fails the test case and records its run for `schism replay`.
+fn fail(property: &str, run: &CompletedRun, message: &str) -> Result<(), TestCaseError> {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{property}.toml"));
-    Err(failure(run, message, &path))
+    Err(record_failure(run, message, &path))
 }
 
 /// Safety: no split-brain, no lost write, a linearizable history, and all invariants of the Raft paper's Figure 3.
@@ -82,13 +88,16 @@ fn raft_never_split_brains() {
         outcomes.borrow_mut().push(raft.outcome);
     });
 
-    // The property would also hold if the faults had no effect.
-    let assert_occurred = |what: &str, count: fn(&Outcome) -> u64| {
-        assert!(outcomes.borrow().iter().any(|outcome| count(outcome) > 0), "no case {what}: raise PROPTEST_CASES");
+    // Guard against vacuity: the property would also hold if the faults had no effect.
+    let assert_occurred = |description: &str, count: fn(&RunOutcome) -> u64| {
+        assert!(
+            outcomes.borrow().iter().any(|outcome| count(outcome) > 0),
+            "no case {description}: raise PROPTEST_CASES"
+        );
     };
     assert_occurred("dropped a message", |outcome| outcome.counters.messages_dropped);
     assert_occurred("reordered a message", |outcome| outcome.counters.messages_reordered);
-    assert_occurred("isolated a leader", |outcome| outcome.situations[&Situation::TwoLeadersAtOnce]);
+    assert_occurred("isolated a leader", |outcome| outcome.coverage[&CoveragePoint::TwoLeadersAtOnce]);
     assert_occurred("changed leaders", |outcome| outcome.leader_changes);
 }
 
@@ -105,7 +114,7 @@ proptest! {
         assume_conclusive(&raft)?;
     }
 
-    /// The contrast: both systems get the same partition, the same requests and the same seed.
+    /// Both systems get the same partition, requests and seed.
     #[test]
     fn dual_primary_split_brains_where_raft_does_not(partition in long_partition(), seed: u64) {
         let faults = [partition];
@@ -121,7 +130,7 @@ proptest! {
     }
 }
 
-/// The search that finds nothing in Raft finds a split-brain in dual-primary, and shrinks it to its cause.
+/// The search that finds no violation in Raft finds a split-brain in dual-primary and shrinks it to its cause.
 #[test]
 fn proptest_shrinks_a_dual_primary_split_brain_to_one_partition() {
     let (faults, seed) = minimal_split_brain((schedule(), any::<u64>().no_shrink()));

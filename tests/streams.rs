@@ -1,8 +1,8 @@
-//! Byte streams and datagrams between hosts behave to their programs as TCP and UDP do, whatever the faults.
+//! Tests that byte streams and datagrams between hosts behave like TCP and UDP under faults.
 
 use schism::host::Host;
 use schism::host::recorder::Recorder;
-use schism::host::task::Process;
+use schism::host::task::ProcessFuture;
 use schism::run::plan;
 use schism::scenario::Scenario;
 use schism::sim::{Workload, simulate};
@@ -13,12 +13,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// What a program saw, and at which millisecond.
+/// The observations of a program, each with its time in milliseconds.
 type Log = Arc<Mutex<Vec<(u64, String)>>>;
-type Program = fn(Host, Log) -> Process;
+type Program = fn(Host, Log) -> ProcessFuture;
 
-/// `n1` and `n2`, each with a program of its own.
-fn two(programs: [Program; 2], log: &Log) -> impl Fn(Host) -> Process + use<> {
+/// Returns a workload that runs one program on `n1` and the other on `n2`.
+fn two_nodes(programs: [Program; 2], log: &Log) -> impl Fn(Host) -> ProcessFuture + use<> {
     let log = log.clone();
     move |host| {
         let (program, log) = (programs[usize::from(host.id().0) - 1], log.clone());
@@ -48,17 +48,17 @@ workload = {{ operations = 1, start_ms = 100 }}
 
 fn observe(faults: &str, server: Program, client: Program) -> Vec<(u64, String)> {
     let log = Log::default();
-    simulate(&plan(&scenario(faults), 3).world, &Rc::new(two([server, client], &log))).unwrap();
+    simulate(&build_plan(&scenario(faults), 3).world, &Rc::new(two_nodes([server, client], &log))).unwrap();
     let log = log.lock().unwrap();
     log.clone()
 }
 
-fn note(host: &Host, log: &Log, text: impl Into<String>) {
+fn record(host: &Host, log: &Log, text: impl Into<String>) {
     log.lock().unwrap().push((host.now_ns() / 1_000_000, text.into()));
 }
 
-/// Accepts connections and notes what arrives on them, until the end of each.
-fn listener(host: Host, log: Log) -> Process {
+/// Accepts connections and records the data received on each until it closes.
+fn listener(host: Host, log: Log) -> ProcessFuture {
     Box::pin(async move {
         let listener = host.listen(80).unwrap();
         loop {
@@ -68,8 +68,8 @@ fn listener(host: Host, log: Log) -> Process {
                 let mut buffer = [0; 4096];
                 loop {
                     match stream.read(&mut buffer).await.unwrap() {
-                        0 => return note(&host, &log, "end"),
-                        length => note(&host, &log, String::from_utf8_lossy(&buffer[..length])),
+                        0 => return record(&host, &log, "end"),
+                        length => record(&host, &log, String::from_utf8_lossy(&buffer[..length])),
                     }
                 }
             });
@@ -78,10 +78,10 @@ fn listener(host: Host, log: Log) -> Process {
 }
 
 /// Sends a number every half second for five seconds.
-fn counter(host: Host, log: Log) -> Process {
+fn counter(host: Host, log: Log) -> ProcessFuture {
     Box::pin(async move {
         let mut stream = host.connect("n1", 80).await.unwrap();
-        note(&host, &log, "connected");
+        record(&host, &log, "connected");
         for number in 0..10 {
             stream.write_all(format!("{number}").as_bytes()).await.unwrap();
             host.sleep(Duration::from_millis(500)).await;
@@ -89,37 +89,40 @@ fn counter(host: Host, log: Log) -> Process {
     })
 }
 
-fn texts(log: &[(u64, String)]) -> String {
+fn joined_texts(log: &[(u64, String)]) -> String {
     log.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join(" ")
 }
 
-fn at(log: &[(u64, String)], text: &str) -> u64 {
+fn time_of(log: &[(u64, String)], text: &str) -> u64 {
     log.iter().find(|(_, seen)| seen == text).unwrap_or_else(|| panic!("no `{text}` in {log:?}")).0
 }
 
 #[test]
 fn bytes_arrive_in_order_one_latency_later() {
     let log = observe("", listener, counter);
-    assert_eq!(texts(&log), "connected 0 1 2 3 4 5 6 7 8 9 end");
-    // The start of a run is not quite at zero; everything after is exact.
-    let connected = at(&log, "connected");
-    assert!((20..=24).contains(&connected), "a round trip: {log:?}");
-    assert!(at(&log, "3").abs_diff(connected + 1500 + 10) <= 5, "{log:?}");
+    assert_eq!(joined_texts(&log), "connected 0 1 2 3 4 5 6 7 8 9 end");
+    // The run does not start exactly at zero; all later times are exact.
+    let connected = time_of(&log, "connected");
+    assert!((20..=24).contains(&connected), "connecting should take one round trip: {log:?}");
+    assert!(time_of(&log, "3").abs_diff(connected + 1500 + 10) <= 5, "{log:?}");
 }
 
 #[test]
-fn what_is_sent_into_a_cut_arrives_after_it() {
-    let cut = r#"faults = [{ fault = "partition", at_ms = 1200, for_ms = 2000, groups = [["n1"], ["n2"]] }]"#;
-    let log = observe(cut, listener, counter);
-    assert_eq!(texts(&log).replace(' ', ""), "connected0123456789end");
-    assert!(at(&log, "2") < 1200, "{log:?}");
-    // Number 3 was first sent at 1.52 s; its tries are at 200, 600, 1400 and 3000 ms after that.
+fn bytes_sent_during_partition_arrive_after_it() {
+    let partition = r#"faults = [{ fault = "partition", at_ms = 1200, for_ms = 2000, groups = [["n1"], ["n2"]] }]"#;
+    let log = observe(partition, listener, counter);
+    assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
+    assert!(time_of(&log, "2") < 1200, "{log:?}");
+    // Number 3 is first sent at 1.52 s and retransmitted 200, 600, 1400 and 3000 ms later.
     let three = log.iter().find(|(_, text)| text.starts_with('3')).unwrap();
-    assert!((4_520..4_560).contains(&three.0), "after the cut, at the next try of its sender: {log:?}");
+    assert!(
+        (4_520..4_560).contains(&three.0),
+        "expected delivery at the first retransmission after the partition: {log:?}"
+    );
 }
 
 #[test]
-fn a_hold_ends_without_a_retransmission() {
+fn held_bytes_arrive_without_retransmission() {
     let hold = r#"faults = [{ fault = "hold", at_ms = 1200, for_ms = 2000, a = ["n1"], b = ["n2"] }]"#;
     let log = observe(hold, listener, counter);
     let three = log.iter().find(|(_, text)| text.starts_with('3')).unwrap();
@@ -127,109 +130,110 @@ fn a_hold_ends_without_a_retransmission() {
 }
 
 #[test]
-fn loss_and_reordering_delay_a_stream_and_change_nothing_else() {
+fn loss_and_reordering_only_delay_a_stream() {
     let messages = r#"messages = { loss_ppm = 300000, reorder_ppm = 300000, reorder_ms = 900 }"#;
     let log = observe(messages, listener, counter);
-    assert_eq!(texts(&log).replace(' ', ""), "connected0123456789end");
+    assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
     let late = (0..10).filter(|number| {
-        log.iter().any(|(t, text)| text.contains(&number.to_string()) && *t > at(&log, "connected") + 500 * number + 50)
+        log.iter()
+            .any(|(t, text)| text.contains(&number.to_string()) && *t > time_of(&log, "connected") + 500 * number + 50)
     });
     assert!(late.count() > 2, "{log:?}");
 }
 
 #[test]
-fn connecting_is_refused_without_a_listener_and_hangs_through_a_cut() {
-    fn client(host: Host, log: Log) -> Process {
+fn connect_is_refused_without_listener_and_blocks_during_partition() {
+    fn client(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let refused = host.connect("n1", 81).await.unwrap_err();
-            note(&host, &log, format!("{:?}", refused.kind()));
+            record(&host, &log, format!("{:?}", refused.kind()));
             let unknown = host.connect("n7", 80).await.unwrap_err();
-            note(&host, &log, format!("{:?}", unknown.kind()));
+            record(&host, &log, format!("{:?}", unknown.kind()));
             host.sleep(Duration::from_millis(1000)).await;
-            let impatient = tokio::time::timeout(Duration::from_millis(300), host.connect("n1", 80)).await;
-            note(&host, &log, if impatient.is_err() { "hangs" } else { "answers" });
+            let timed = tokio::time::timeout(Duration::from_millis(300), host.connect("n1", 80)).await;
+            record(&host, &log, if timed.is_err() { "hangs" } else { "answers" });
             host.connect("n1", 80).await.unwrap();
-            note(&host, &log, "connected");
+            record(&host, &log, "connected");
         })
     }
-    let cut = r#"faults = [{ fault = "partition", at_ms = 500, for_ms = 2500, groups = [["n1"], ["n2"]] }]"#;
-    let log = observe(cut, listener, client);
-    assert!(texts(&log).starts_with("ConnectionRefused NotFound hangs connected"), "{log:?}");
-    // Tried at 1.32 s, 2.32 s and 4.32 s.
-    assert!((4_320..4_360).contains(&at(&log, "connected")), "{log:?}");
+    let partition = r#"faults = [{ fault = "partition", at_ms = 500, for_ms = 2500, groups = [["n1"], ["n2"]] }]"#;
+    let log = observe(partition, listener, client);
+    assert!(joined_texts(&log).starts_with("ConnectionRefused NotFound hangs connected"), "{log:?}");
+    // Attempts are made at 1.32 s, 2.32 s and 4.32 s.
+    assert!((4_320..4_360).contains(&time_of(&log, "connected")), "{log:?}");
 }
 
 #[test]
-fn a_killed_process_closes_its_streams_and_can_be_reached_again() {
-    fn client(host: Host, log: Log) -> Process {
+fn crash_closes_streams_and_restart_accepts_connections() {
+    fn client(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let mut stream = host.connect("n1", 80).await.unwrap();
             let ended = stream.read(&mut [0; 8]).await.unwrap();
-            note(&host, &log, format!("read {ended}"));
+            record(&host, &log, format!("read {ended}"));
             host.sleep(Duration::from_millis(100)).await;
             let broken = stream.write_all(b"anyone there?").await.unwrap_err();
-            note(&host, &log, format!("{:?}", broken.kind()));
+            record(&host, &log, format!("{:?}", broken.kind()));
             let refused = host.connect("n1", 80).await.unwrap_err();
-            note(&host, &log, format!("{:?}", refused.kind()));
+            record(&host, &log, format!("{:?}", refused.kind()));
             host.sleep(Duration::from_millis(2000)).await;
             host.connect("n1", 80).await.unwrap().write_all(b"again").await.unwrap();
         })
     }
-    let kill = r#"faults = [{ fault = "kill", at_ms = 1000, for_ms = 1000, target = "n1" }]"#;
-    let log = observe(kill, listener, client);
-    assert!(texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"), "{log:?}");
-    assert!((1_005..1_030).contains(&at(&log, "read 0")), "{log:?}");
+    let crash = r#"faults = [{ fault = "kill", at_ms = 1000, for_ms = 1000, target = "n1" }]"#;
+    let log = observe(crash, listener, client);
+    assert!(joined_texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"), "{log:?}");
+    assert!((1_005..1_030).contains(&time_of(&log, "read 0")), "{log:?}");
 }
 
 #[test]
-fn a_writer_waits_for_a_reader_that_does_not_read() {
-    fn idle(host: Host, log: Log) -> Process {
+fn slow_reader_applies_backpressure() {
+    fn idle(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let listener = host.listen(80).unwrap();
             let mut stream = listener.accept().await;
             host.sleep(Duration::from_secs(3)).await;
             let mut all = Vec::new();
             stream.read_to_end(&mut all).await.unwrap();
-            note(&host, &log, format!("{} bytes", all.len()));
+            record(&host, &log, format!("{} bytes", all.len()));
         })
     }
-    fn client(host: Host, log: Log) -> Process {
+    fn client(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let mut stream = host.connect("n1", 80).await.unwrap();
             let written: io::Result<()> = stream.write_all(&[7; 100_000]).await;
             written.unwrap();
-            note(&host, &log, "written");
+            record(&host, &log, "written");
         })
     }
     let log = observe("", idle, client);
-    assert!(at(&log, "written") > 3_000, "{log:?}");
-    at(&log, "100000 bytes");
+    assert!(time_of(&log, "written") > 3_000, "{log:?}");
+    time_of(&log, "100000 bytes");
 }
 
 #[test]
-fn a_fault_that_duplicates_says_that_it_cannot_act_on_a_stream() {
+fn duplication_on_streams_is_reported_as_ineffective() {
     let ineffective = |messages: &str| {
-        let world = plan(&scenario(messages), 3).world;
-        let (evidence, ()) = simulate(&world, &Rc::new(two([listener, counter], &Log::default()))).unwrap();
-        let found = schism::run::vacuity::ineffective::check(&world, &evidence.trace);
-        found.into_iter().map(|reason| reason.why).collect::<Vec<String>>()
+        let world = build_plan(&scenario(messages), 3).world;
+        let (output, ()) = simulate(&world, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
+        let found = schism::run::vacuity::ineffective::check(&world, &output.trace);
+        found.into_iter().map(|reason| reason.message).collect::<Vec<String>>()
     };
     let alone = ineffective("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");
-    assert!(alone.len() == 1 && alone[0].contains("duplication cannot act"), "{alone:?}");
+    assert!(alone.len() == 1 && alone[0].contains("duplication has no effect"), "{alone:?}");
     assert!(ineffective("messages = { duplicate_ppm = 500000, loss_ppm = 1000, reorder_ms = 5 }").is_empty());
 }
 
-/// Somebody else's programs, which start tasks in any way.
-struct Apart<W>(W);
+/// A workload wrapper that requests one runtime per host, as needed for third-party code that spawns its own tasks.
+struct RuntimePerHost<W>(W);
 
-impl<W: Workload> Workload for Apart<W> {
+impl<W: Workload> Workload for RuntimePerHost<W> {
     type Record = W::Record;
 
-    fn node(&self, host: Host) -> Process {
+    fn node(&self, host: Host) -> ProcessFuture {
         self.0.node(host)
     }
 
-    fn is_apart(&self) -> bool {
+    fn needs_runtime_per_host(&self) -> bool {
         true
     }
 
@@ -238,14 +242,14 @@ impl<W: Workload> Workload for Apart<W> {
     }
 }
 
-/// Notes every half second, in a task of the runtime, how long it has run by its own clock.
-fn clock(host: Host, log: Log) -> Process {
+/// Records the elapsed time on the node's clock every half second, from a task spawned on the tokio runtime.
+fn clock(host: Host, log: Log) -> ProcessFuture {
     Box::pin(async move {
         let start = tokio::time::Instant::now();
         let ticking = async move {
             loop {
                 tokio::time::sleep(Duration::from_millis(500)).await;
-                note(&host, &log, format!("{} ms", start.elapsed().as_millis()));
+                record(&host, &log, format!("{} ms", start.elapsed().as_millis()));
             }
         };
         tokio::spawn(ticking).await.unwrap();
@@ -253,60 +257,61 @@ fn clock(host: Host, log: Log) -> Process {
 }
 
 #[test]
-fn tasks_of_the_runtime_stop_and_die_with_their_node() {
-    let notes = |fault: &str| -> Vec<(u64, String)> {
+fn runtime_tasks_pause_and_crash_with_their_node() {
+    let observations = |fault: &str| -> Vec<(u64, String)> {
         let log = Log::default();
         let faults = format!(r#"faults = [{{ fault = "{fault}", at_ms = 1200, for_ms = 2000, target = "n1" }}]"#);
-        simulate(&plan(&scenario(&faults), 3).world, &Rc::new(Apart(two([clock, counter], &log)))).unwrap();
-        let notes = log.lock().unwrap();
-        notes.iter().filter(|(_, text)| text.ends_with(" ms")).take(4).cloned().collect()
+        simulate(&build_plan(&scenario(&faults), 3).world, &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log))))
+            .unwrap();
+        let observations = log.lock().unwrap();
+        observations.iter().filter(|(_, text)| text.ends_with(" ms")).take(4).cloned().collect()
     };
     let expected = |third: (u64, &str), fourth: (u64, &str)| {
         [(500, "500 ms"), (1000, "1000 ms"), third, fourth].map(|(at, text)| (at, text.to_owned())).to_vec()
     };
-    // The timer that ran out meanwhile fires late, as after SIGSTOP, and the clock has gone on.
-    assert_eq!(notes("pause"), expected((3200, "3200 ms"), (3700, "3700 ms")));
-    assert_eq!(notes("kill"), expected((3700, "500 ms"), (4200, "1000 ms")));
+    // A timer that expired during the pause fires late, as after SIGSTOP, and the clock has kept running.
+    assert_eq!(observations("pause"), expected((3200, "3200 ms"), (3700, "3700 ms")));
+    assert_eq!(observations("kill"), expected((3700, "500 ms"), (4200, "1000 ms")));
 }
 
 #[test]
-fn a_tick_above_the_latency_delays_nothing() {
-    let notes = |tick_ms| {
+fn tick_larger_than_latency_adds_no_delay() {
+    let observations = |tick_ms| {
         let log = Log::default();
-        let mut world = plan(&scenario(""), 3).world;
+        let mut world = build_plan(&scenario(""), 3).world;
         world.tick_ms = tick_ms;
-        simulate(&world, &Rc::new(Apart(two([listener, counter], &log)))).unwrap();
-        let notes = log.lock().unwrap();
-        notes.clone()
+        simulate(&world, &Rc::new(RuntimePerHost(two_nodes([listener, counter], &log)))).unwrap();
+        let observations = log.lock().unwrap();
+        observations.clone()
     };
-    assert!(notes(1).len() > 5);
-    assert_eq!(notes(50), notes(1));
+    assert!(observations(1).len() > 5);
+    assert_eq!(observations(50), observations(1));
 }
 
-/// Notes what arrives on its socket.
-fn mailbox(host: Host, log: Log) -> Process {
+/// Records each datagram that arrives and replies to it.
+fn receiver(host: Host, log: Log) -> ProcessFuture {
     Box::pin(async move {
-        let socket = host.datagrams(Some(53)).unwrap();
-        assert!(host.datagrams(Some(53)).is_err(), "a port has one socket");
+        let socket = host.bind_datagram_socket(Some(53)).unwrap();
+        assert!(host.bind_datagram_socket(Some(53)).is_err(), "a port should allow only one socket");
         loop {
-            let letter = socket.receive().await;
-            note(&host, &log, String::from_utf8_lossy(&letter.bytes));
-            socket.send(b"answer", letter.from);
+            let datagram = socket.receive().await;
+            record(&host, &log, String::from_utf8_lossy(&datagram.bytes));
+            socket.send(b"answer", datagram.from);
         }
     })
 }
 
-/// Sends a number every half second for five seconds and notes the answers.
-fn sender(host: Host, log: Log) -> Process {
+/// Sends a number every half second for five seconds and records the replies.
+fn sender(host: Host, log: Log) -> ProcessFuture {
     Box::pin(async move {
-        let socket = host.datagrams(None).unwrap();
+        let socket = host.bind_datagram_socket(None).unwrap();
         socket.send(b"nobody listens there", (HostId(1), 99));
         for number in 0..10 {
             socket.send(format!("{number}").as_bytes(), (HostId(1), 53));
             let next = tokio::time::Instant::now() + Duration::from_millis(500);
-            while let Ok(letter) = tokio::time::timeout_at(next, socket.receive()).await {
-                assert_eq!((letter.from, &letter.bytes[..]), ((HostId(1), 53), &b"answer"[..]));
-                note(&host, &log, "answered");
+            while let Ok(datagram) = tokio::time::timeout_at(next, socket.receive()).await {
+                assert_eq!((datagram.from, &datagram.bytes[..]), ((HostId(1), 53), &b"answer"[..]));
+                record(&host, &log, "answered");
             }
         }
     })
@@ -317,8 +322,8 @@ fn count(seen: &[(u64, String)], text: &str) -> usize {
 }
 
 #[test]
-fn a_datagram_arrives_once_after_its_latency() {
-    let seen = observe("", mailbox, sender);
+fn datagram_arrives_once_after_its_latency() {
+    let seen = observe("", receiver, sender);
     let numbers: Vec<&(u64, String)> = seen.iter().filter(|(_, text)| text != "answered").collect();
     assert_eq!(numbers.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>().concat(), "0123456789");
     for (number, (at_ms, _)) in numbers.iter().enumerate() {
@@ -329,10 +334,10 @@ fn a_datagram_arrives_once_after_its_latency() {
 }
 
 #[test]
-fn a_datagram_that_is_sent_into_a_cut_is_gone_for_good() {
-    let cut = r#"faults = [{ at_ms = 1900, for_ms = 1200, fault = "partition", groups = [["n1"], ["n2"]] }]"#;
-    let seen = observe(cut, mailbox, sender);
-    // Those of 2.0, 2.5 and 3.0 s.
+fn datagram_sent_during_partition_is_lost() {
+    let partition = r#"faults = [{ at_ms = 1900, for_ms = 1200, fault = "partition", groups = [["n1"], ["n2"]] }]"#;
+    let seen = observe(partition, receiver, sender);
+    // The datagrams sent at 2.0, 2.5 and 3.0 s are lost.
     for (number, times) in [("3", 1), ("4", 0), ("5", 0), ("6", 0), ("7", 1)] {
         assert_eq!(count(&seen, number), times, "{number}: {seen:?}");
     }
@@ -340,16 +345,16 @@ fn a_datagram_that_is_sent_into_a_cut_is_gone_for_good() {
 }
 
 #[test]
-fn a_datagram_that_is_under_way_when_the_cut_begins_is_gone_too() {
-    let cut = r#"faults = [{ at_ms = 2005, for_ms = 100, fault = "one_way", from = ["n2"], to = ["n1"] }]"#;
-    let seen = observe(cut, mailbox, sender);
+fn datagram_in_flight_when_partition_starts_is_lost() {
+    let partition = r#"faults = [{ at_ms = 2005, for_ms = 100, fault = "one_way", from = ["n2"], to = ["n1"] }]"#;
+    let seen = observe(partition, receiver, sender);
     assert_eq!((count(&seen, "4"), count(&seen, "answered")), (0, 9), "{seen:?}");
 }
 
 #[test]
-fn a_datagram_that_is_held_arrives_when_its_link_is_released() {
+fn held_datagram_arrives_when_link_is_released() {
     let hold = r#"faults = [{ at_ms = 1900, for_ms = 1200, fault = "hold", a = ["n1"], b = ["n2"] }]"#;
-    let seen = observe(hold, mailbox, sender);
+    let seen = observe(hold, receiver, sender);
     for number in ["4", "5", "6"] {
         let at_ms = seen.iter().find(|(_, text)| text == number).map(|(at_ms, _)| *at_ms);
         assert!(at_ms.is_some_and(|at_ms| (3110..3115).contains(&at_ms)), "{number}: {seen:?}");
@@ -358,10 +363,11 @@ fn a_datagram_that_is_held_arrives_when_its_link_is_released() {
 }
 
 #[test]
-fn datagrams_are_lost_and_doubled_as_the_schedule_says() {
-    let messages =
-        |what: &str| format!(r#"faults = [{{ at_ms = 0, fault = "messages", from = ["n2"], to = ["n1"], {what} }}]"#);
-    assert_eq!(observe(&messages("loss_ppm = 1000000"), mailbox, sender), []);
-    let doubled = observe(&messages("duplicate_ppm = 1000000, reorder_ms = 50"), mailbox, sender);
-    assert_eq!((count(&doubled, "0"), count(&doubled, "9"), count(&doubled, "answered")), (2, 2, 20));
+fn datagrams_are_lost_and_duplicated_as_scheduled() {
+    let messages = |settings: &str| {
+        format!(r#"faults = [{{ at_ms = 0, fault = "messages", from = ["n2"], to = ["n1"], {settings} }}]"#)
+    };
+    assert_eq!(observe(&messages("loss_ppm = 1000000"), receiver, sender), []);
+    let duplicated = observe(&messages("duplicate_ppm = 1000000, reorder_ms = 50"), receiver, sender);
+    assert_eq!((count(&duplicated, "0"), count(&duplicated, "9"), count(&duplicated, "answered")), (2, 2, 20));
 }

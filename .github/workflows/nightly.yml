@@ -1,4 +1,4 @@
-# The checks of .ci/full, one job each, and long runs with new seeds every night.
+# Runs each check of .ci/full in its own job, and long sweeps with new seeds, every night.
 name: nightly
 on:
   schedule: [{ cron: "17 3 * * *" }]
@@ -18,7 +18,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-      # As root, because some checks install and start servers.
+      # Run as root, because some checks install and start servers.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/full ${{ matrix.check }}
   seeds:
     runs-on: ubuntu-latest

@@ -1,5 +1,5 @@
-# Publishes the playground as static pages, with every push to main. In the repository's settings, under Pages, choose
-# "GitHub Actions" as the source, once.
+# Publishes the playground to GitHub Pages on every push to main. To enable it, choose "GitHub Actions" as the source
+# under Pages in the repository settings.
 name: pages
 on:
   push:
@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install stable --profile minimal --target wasm32-wasip1 && rustup default stable
-      - run: crates/classroom/src/lab/build playground
+      - run: crates/classroom/src/playground/build playground
       - uses: actions/upload-pages-artifact@v4
         with:
           path: playground

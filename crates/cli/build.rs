@@ -1,7 +1,7 @@
-//! Passes cargo's profile to the program. Sweeps print it, and other revisions are built with it.
+//! Passes cargo's build profile to the program. Sweeps print it and use it to build other revisions.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    let profile = std::env::var("PROFILE").expect("cargo sets it");
+    let profile = std::env::var("PROFILE").expect("cargo should set PROFILE");
     println!("cargo::rustc-env=SCHISM_PROFILE={profile}");
 }

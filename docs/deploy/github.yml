@@ -1,5 +1,5 @@
-# Copy to .github/workflows/sweep.yml. Every night eight machines sweep new seeds for an hour at most; the runs that
-# failed once are replayed first, every night.
+# Copy this file to .github/workflows/sweep.yml. Every night, it replays the recorded regressions and then sweeps new
+# seeds on eight machines for up to an hour.
 name: sweep
 on:
   schedule:
@@ -10,7 +10,7 @@ jobs:
   sweep:
     runs-on: ubuntu-latest
     strategy:
-      # The others go on: their seeds are different ones.
+      # Keep the other shards running, since they have different seeds.
       fail-fast: false
       matrix:
         shard: [1, 2, 3, 4, 5, 6, 7, 8]
@@ -23,7 +23,7 @@ jobs:
             target
           key: schism-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
       - run: cargo build --locked --release
-      # The kept failures: small runs that once showed a bug.
+      # Replay the minimized runs of earlier bugs.
       - run: target/release/schism replay sims/regressions
         if: matrix.shard == 1
       # Each workflow run has its own block of a million seeds. Choose a count that the shards finish in time: `merge` fails
@@ -31,7 +31,7 @@ jobs:
       - name: sweep
         if: ${{ !cancelled() }}
         run: >
-          target/release/schism sweep every-fault --seeds ${{ github.run_id }}000000+8000 --shard ${{ matrix.shard }}/8 --for 1h
+          target/release/schism sweep every-fault --seeds ${{ github.run_id }}000000+8000 --shard ${{ matrix.shard }}/8 --time-limit 1h
           --max-failures 20 --out part-${{ matrix.shard }}.jsonl --annotations
       - uses: actions/upload-artifact@v4
         if: always()

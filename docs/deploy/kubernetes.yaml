@@ -1,12 +1,12 @@
-# An indexed Job: eight pods, each one part of the seeds. A violation ends the whole Job at once and is not tried again,
-# because it would only be found again. A pod that is evicted, or loses its machine, is started again and goes on where its
-# log ends.
+# An indexed Job with eight pods, each of which sweeps one shard of the seeds. A violation fails the whole Job
+# immediately and is not retried, because it would only recur. A pod that is evicted or loses its node is restarted and
+# resumes from its log.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: schism-logs
 spec:
-  # Every pod writes a file of its own; the class of the volume has to let several machines mount it.
+  # Each pod writes its own file. The storage class must support mounts from several nodes.
   accessModes: [ReadWriteMany]
   resources:
     requests:
@@ -20,17 +20,17 @@ spec:
   completionMode: Indexed
   completions: 8
   parallelism: 8
-  # Counts only what the policy below does not decide.
+  # Counts only the failures that the policy below does not handle.
   backoffLimit: 8
   podFailurePolicy:
     rules:
-      # An eviction or a drained machine is nobody's failure.
+      # Evictions and node drains do not count as failures.
       - action: Ignore
         onPodConditions:
           - type: DisruptionTarget
             status: "True"
-      # 1 a violation, 64 wrong usage, 65 a wrong file, 70 nondeterminism: another try would end alike. To let the other
-      # pods finish, make this FailIndex and set `backoffLimitPerIndex: 0`.
+      # A retry cannot fix exit codes 1 (violation), 64 (usage), 65 (invalid file) or 70 (nondeterminism). To let the
+      # other pods finish, change this to FailIndex and set `backoffLimitPerIndex: 0`.
       - action: FailJob
         onExitCodes:
           operator: In
@@ -47,7 +47,7 @@ spec:
             - sweep
             - every-fault
             - --seeds=0..10000
-            # JOB_COMPLETION_INDEX is set in each pod; the number of parts is `completions`.
+            # Each pod has JOB_COMPLETION_INDEX set. The number of shards must equal `completions`.
             - --shard=job/8
             - --out=/logs/part-$(JOB_COMPLETION_INDEX).jsonl
             - --resume
@@ -60,7 +60,7 @@ spec:
           volumeMounts:
             - name: logs
               mountPath: /logs
-      # SIGTERM ends a sweep within a tenth of a second, with its log whole.
+      # SIGTERM stops a sweep within 100 ms and leaves its log intact.
       terminationGracePeriodSeconds: 10
       volumes:
         - name: logs

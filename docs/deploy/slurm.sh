@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# One array job sweeps, each task one part of the seeds:
+# Runs a sweep as a Slurm array job, with one shard of the seeds per task:
 #
 #   sbatch --array=1-8 docs/deploy/slurm.sh every-fault 0..10000 /shared/every-fault --system raft
 #
-# The arguments are a scenario, the seeds, a folder that all machines see, and whatever else `schism sweep` takes. A task
-# that is preempted or loses its machine is queued again and goes on where its log ends. Afterwards:
+# The arguments are a scenario, the seeds, a directory shared by all machines, and any further `schism sweep` options. A task
+# that is preempted or loses its machine is requeued and resumes from its log. Afterwards, merge the results:
 #
 #   schism sweep merge /shared/every-fault/part-*.jsonl --out /shared/every-fault/all.jsonl
 #
@@ -14,10 +14,10 @@
 #SBATCH --requeue
 #SBATCH --open-mode=append
 set -euo pipefail
-[[ $# -ge 3 ]] || { echo "usage: sbatch --array=1-8 $0 SCENARIO SEEDS FOLDER [ARGUMENT...]" >&2; exit 64; }
-scenario=$1 seeds=$2 folder=$3
+[[ $# -ge 3 ]] || { echo "usage: sbatch --array=1-8 $0 SCENARIO SEEDS DIR [ARGUMENT...]" >&2; exit 64; }
+scenario=$1 seeds=$2 dir=$3
 shift 3
-mkdir -p "$folder"
-# Without `exec` the shell would get the signal that announces the end, and schism would not.
+mkdir -p "$dir"
+# Use `exec` so that schism, rather than the shell, receives the termination signal.
 exec "${SCHISM:-schism}" sweep "$scenario" --seeds "$seeds" --shard "job/$SLURM_ARRAY_TASK_COUNT" \
-  --jobs "${SLURM_CPUS_PER_TASK:-1}" --out "$folder/part-$SLURM_ARRAY_TASK_ID.jsonl" --resume "$@"
+  --jobs "${SLURM_CPUS_PER_TASK:-1}" --out "$dir/part-$SLURM_ARRAY_TASK_ID.jsonl" --resume "$@"

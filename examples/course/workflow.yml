@@ -1,9 +1,9 @@
-# For a course on GitHub: copy this to .github/workflows/grade.yml of the repository that students get, with their
-# nodes.toml at its root. Practice seeds are graded on every push. The held-out ones are, too, if the organisation has a
-# secret SCHISM_COURSE_SALT; a pull request from a fork does not get it.
+# Grading workflow for a course hosted on GitHub. Copy it to .github/workflows/grade.yml in the students' repository,
+# which must have nodes.toml at its root. Practice seeds are graded on every push. Held-out seeds are graded too if the
+# organization defines the secret SCHISM_COURSE_SALT, which pull requests from forks do not receive.
 #
-# A salt that is a secret here is out of students' sight only as long as they cannot change this workflow: protect the
-# branch, or grade the held-out seeds in a repository of your own.
+# The salt stays secret only as long as students cannot change this workflow. Protect the branch, or grade the held-out
+# seeds in your own repository.
 name: grade
 on: [push, workflow_dispatch]
 
@@ -11,7 +11,7 @@ permissions:
   contents: read
 
 env:
-  # The repository and the commit of schism that your course goes by.
+  # The schism repository and commit that your course uses.
   SCHISM_REPOSITORY: OWNER/schism
   SCHISM_COMMIT: main
 
@@ -40,9 +40,9 @@ jobs:
         env:
           SCHISM_COURSE_SALT: ${{ secrets.SCHISM_COURSE_SALT }}
         run: |
-          # So that programs can be run in a sandbox.
+          # Allow the user namespaces that the sandbox needs.
           sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-          # Without the secret the variable is empty, which is no salt.
+          # Without the secret the variable is empty, which is not a valid salt.
           [ -n "$SCHISM_COURSE_SALT" ] || unset SCHISM_COURSE_SALT
           target/debug/schism-nodes course grade ../submission --junit ../grade.xml
       - uses: actions/upload-artifact@v4

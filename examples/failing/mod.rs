@@ -9,11 +9,11 @@ pub fn failure(test: &str) -> String {
     for variable in ["CI", "SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_REPLAY"] {
         command.env_remove(variable);
     }
-    // Only the failure matters, so it is not shrunk.
+    // Skip shrinking, because only the failure matters.
     command.env("SCHISM_SHRINK", "0");
     let output = command.output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(!output.status.success(), "`{test}` passes:\n{report}\n{}", String::from_utf8_lossy(&output.stderr));
-    assert!(report.contains(&format!("{test} fails under seed")), "{report}");
+    assert!(!output.status.success(), "`{test}` passed unexpectedly:\n{report}\n{}", String::from_utf8_lossy(&output.stderr));
+    assert!(report.contains(&format!("{test} failed with seed")), "{report}");
     report
 }

@@ -1,11 +1,11 @@
-//! Makes client and server of the two gRPC services. Their messages are in `src/messages.rs`.
+//! Generates the clients and servers of the two gRPC services. The messages are in `src/messages.rs`.
 
 use tonic_build::manual::{Builder, Method, Service};
 
-/// A method, and the messages it takes and gives.
-fn method(name: &str, route: &str, takes: &str, gives: &str) -> Method {
+/// Defines a method with its request and response types.
+fn method(name: &str, route: &str, input: &str, output: &str) -> Method {
     let path = |message| format!("crate::messages::{message}");
-    let method = Method::builder().name(name).route_name(route).input_type(path(takes)).output_type(path(gives));
+    let method = Method::builder().name(name).route_name(route).input_type(path(input)).output_type(path(output));
     method.codec_path("tonic_prost::ProstCodec").build()
 }
 
@@ -13,15 +13,15 @@ fn main() {
     let locks = Service::builder()
         .name("Locks")
         .package("lock")
-        .comment("What clients ask of any node.")
-        .method(method("acquire", "Acquire", "Request", "Standing"))
-        .method(method("release", "Release", "Request", "Standing"))
-        .method(method("inspect", "Inspect", "Request", "Standing"))
+        .comment("The client API, which every node serves.")
+        .method(method("acquire", "Acquire", "Request", "LockStatus"))
+        .method(method("release", "Release", "Request", "LockStatus"))
+        .method(method("inspect", "Inspect", "Request", "LockStatus"))
         .build();
     let acceptors = Service::builder()
         .name("Acceptors")
         .package("lock")
-        .comment("What nodes ask of each other.")
+        .comment("The Paxos RPCs between nodes.")
         .method(method("prepare", "Prepare", "Prepare", "Promise"))
         .method(method("accept", "Accept", "Accept", "Accepted"))
         .build();

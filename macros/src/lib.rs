@@ -1,4 +1,4 @@
-//! The attribute `#[schism::test]`; its crate is `schism`, which documents it.
+//! The `#[run_grader::test]` attribute. Use it through the `schism` crate, which re-exports it.
 
 use proc_macro::TokenStream;
 use proc_macro2::TokenStream as Tokens;
@@ -7,22 +7,28 @@ use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
 use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, MetaNameValue, ReturnType, Token, parse_macro_input};
 
-/// Makes a seeded chaos test of a function that returns a fresh `schism::harness::Service`, or a `schism::run::System` by its
-/// name.
+/// Turns a function into a seeded fault-injection test.
 ///
-/// An async function that takes a `schism::harness::Cluster` of a service is a test as one thinks it: it asks, cuts and kills.
+/// A synchronous function returns the system under test: a new `run_grader::harness::Service`, or a
+/// `run_grader::run::System`. The workload and faults are generated from a scenario.
 ///
-/// * `nodes = 3` is how many nodes such a test has; `service = Log::new(3)` makes its service, which is otherwise its `Default`.
-///   It may name a scenario instead of `nodes`, whose sites, latencies and timing it then has, and nothing that happens there.
-/// * `scenario = "..."` names a scenario that schism carries, or a file in the package; the default is `"service"`, which was
-///   made for services that nobody knows.
-/// * `seeds = 20` is how many seeds are tried unless `SCHISM_SEEDS` says otherwise.
-/// * `isolation = "thread"` lets all runs share the test's process, which is right only for code that starts its tasks
-///   with `Host::spawn`; the default is `"process"`.
-/// * `inconclusive = "allow"` lets the test pass whatever its runs prove, `inconclusive = 0.1` if at most a tenth of the
-///   seeds prove nothing; the default is `"fail"`.
-/// * `nemesis = "faults = 4, max_ms = 2000, ranges = { drift_ppm = 200 }"` replaces fields of the scenario's nemesis.
-/// * `check_steps = 5_000_000` and `check_memory_mb = 512` limit what checking one key of a run may cost.
+/// An async function that takes a `run_grader::harness::Cluster` is a scripted test, which sends requests and injects
+/// faults itself.
+///
+/// # Arguments
+///
+/// * `scenario = "..."`: a built-in scenario, or a file relative to the package root. Defaults to `"service"`, which
+///   suits most services. A scripted test has no default, and uses only the scenario's sites, latencies and timing.
+/// * `nodes = 3`: the number of nodes in a scripted test that has no scenario.
+/// * `service = Log::new(3)`: the expression that creates the service of a scripted test. Defaults to
+///   `Default::default()`.
+/// * `seeds = 20`: the number of seeds to run, unless overridden by `SCHISM_SEEDS`.
+/// * `isolation = "thread"`: runs all seeds in the test process. This is only correct if every task is started with
+///   `Host::spawn`. Defaults to `"process"`.
+/// * `parse_inconclusive = "allow"`: passes regardless of inconclusive seeds. `parse_inconclusive = 0.1` allows up to
+///   10% of the seeds to be inconclusive. Defaults to `"fail"`.
+/// * `nemesis = "faults = 4, max_ms = 2000, ranges = { drift_ppm = 200 }"`: overrides fields of the scenario's nemesis.
+/// * `check_steps = 5_000_000` and `check_memory_mb = 512`: limit the cost of checking one key in one run.
 #[proc_macro_attribute]
 pub fn test(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let arguments = parse_macro_input!(arguments as Arguments);
@@ -32,10 +38,10 @@ pub fn test(arguments: TokenStream, item: TokenStream) -> TokenStream {
 
 struct Arguments {
     scenario: Option<String>,
-    /// What only a test that is code has.
+    /// Valid only for scripted tests, as is `service`.
     nodes: Option<LitInt>,
     service: Option<Expr>,
-    /// Calls of `Test`'s methods.
+    /// Builder calls on `SimulationTest`.
     settings: Vec<Tokens>,
 }
 
@@ -55,27 +61,28 @@ impl Parse for Arguments {
                 (Some("nodes"), Lit::Int(number)) => nodes = Some(number),
                 (Some("seeds"), Lit::Int(number)) => match number.base10_parse::<u64>()? {
                     0 => return Err(Error::new_spanned(number, "a test needs at least one seed")),
-                    count => settings.push(quote!(.seeds(#count))),
+                    count => settings.push(quote!(.with_seeds(#count))),
                 },
                 (Some("isolation"), Lit::Str(text)) => {
                     let isolation = match text.value().as_str() {
                         "process" => quote!(Process),
                         "thread" => quote!(Thread),
-                        _ => return Err(Error::new_spanned(text, "isolation is \"process\" or \"thread\"")),
+                        _ => return Err(Error::new_spanned(text, "expected \"process\" or \"thread\"")),
                     };
-                    settings.push(quote!(.isolation(::schism::harness::Isolation::#isolation)));
+                    settings.push(quote!(.with_isolation(::schism::harness::Isolation::#isolation)));
                 }
                 (Some("inconclusive"), value) => {
-                    let inconclusive = inconclusive(&value)?;
-                    settings.push(quote!(.inconclusive(::schism::harness::Inconclusive::#inconclusive)));
+                    let inconclusive = parse_inconclusive(&value)?;
+                    settings
+                        .push(quote!(.with_inconclusive_policy(::schism::harness::InconclusivePolicy::#inconclusive)));
                 }
-                (Some("nemesis"), Lit::Str(text)) => settings.push(quote!(.nemesis(#text))),
+                (Some("nemesis"), Lit::Str(text)) => settings.push(quote!(.with_nemesis(#text))),
                 (Some("check_steps"), Lit::Int(number)) => steps = Some(number.base10_parse::<u64>()?),
                 (Some("check_memory_mb"), Lit::Int(number)) => memory_mb = Some(number.base10_parse::<u32>()?),
                 _ => {
                     let help = "expected scenario = \"...\", seeds = 20, isolation = \"process\", inconclusive = \"fail\", \
-                                nemesis = \"...\", check_steps = 5_000_000 or check_memory_mb = 512; of an async test also \
-                                nodes = 3 or service = Log::new()";
+                     nemesis = \"...\", check_steps = 5_000_000 or check_memory_mb = 512; async tests also \
+                     accept nodes = 3 and service = Log::new()";
                     return Err(Error::new_spanned(argument, help));
                 }
             }
@@ -83,20 +90,20 @@ impl Parse for Arguments {
         if steps.is_some() || memory_mb.is_some() {
             let steps = steps.map(|steps| quote!(budget.steps = #steps;));
             let memory = memory_mb.map(|mb| quote!(budget.memory_bytes = #mb as usize * 1_000_000;));
-            let budget = quote!(::schism::check::linearizability::Budget::default());
-            settings.push(quote!(.budget({ let mut budget = #budget; #steps #memory budget })));
+            let budget = quote!(::schism::expand_generated::linearizability::Budget::default());
+            settings.push(quote!(.with_check_budget({ let mut budget = #budget; #steps #memory budget })));
         }
         Ok(Arguments { scenario, nodes, service, settings })
     }
 }
 
-/// What happens to a test if some of its seeds prove nothing: a variant of `Inconclusive`.
-fn inconclusive(value: &Lit) -> syn::Result<Tokens> {
-    let help = "inconclusive is \"fail\", \"allow\", or a share of the seeds from 0.0 to 1.0";
+/// Parses the `parse_inconclusive` argument into the tokens of an enum variant.
+fn parse_inconclusive(value: &Lit) -> syn::Result<Tokens> {
+    let help = "expected \"fail\", \"allow\", or a fraction from 0.0 to 1.0";
     match value {
         Lit::Str(text) if text.value() == "fail" => Ok(quote!(Fail)),
         Lit::Str(text) if text.value() == "allow" => Ok(quote!(Allow)),
-        Lit::Float(share) if (0.0..=1.0).contains(&share.base10_parse::<f64>()?) => Ok(quote!(UpTo(#share))),
+        Lit::Float(limit) if (0.0..=1.0).contains(&limit.base10_parse::<f64>()?) => Ok(quote!(UpTo(#limit))),
         _ => Err(Error::new_spanned(value, help)),
     }
 }
@@ -111,16 +118,20 @@ fn literal(value: &Expr) -> syn::Result<Lit> {
 fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     let signature = &function.sig;
     let (name, attributes, text) = (&signature.ident, &function.attrs, signature.ident.to_string());
-    let check = if signature.asyncness.is_some() { play(arguments, function)? } else { check(arguments, function)? };
+    let check = if signature.asyncness.is_some() {
+        expand_scripted(arguments, function)?
+    } else {
+        expand_generated(arguments, function)?
+    };
     Ok(quote! {
         #(#attributes)*
         #[::core::prelude::v1::test]
         fn #name() {
-            let place = ::schism::harness::Place {
+            let location = ::schism::harness::TestLocation {
                 module: ::core::module_path!(),
                 function: #text,
                 package: ::core::env!("CARGO_PKG_NAME"),
-                folder: ::core::env!("CARGO_MANIFEST_DIR"),
+                manifest_dir: ::core::env!("CARGO_MANIFEST_DIR"),
                 file: ::core::file!(),
             };
             #check
@@ -128,21 +139,21 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     })
 }
 
-/// A test that is code.
-fn play(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
+/// Expands a scripted (async) test.
+fn expand_scripted(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     let Arguments { scenario, nodes, service, settings } = arguments;
     let signature = &function.sig;
     let (Some(FnArg::Typed(cluster)), 1) = (signature.inputs.first(), signature.inputs.len()) else {
-        let help = "an async test takes its cluster: async fn name(cluster: Cluster<MyService>)";
+        let help = "an async test must take exactly one argument: async fn name(cluster: Cluster<MyService>)";
         return Err(Error::new_spanned(signature, help));
     };
     if let (Some(_), Some(nodes)) = (scenario, nodes) {
-        return Err(Error::new_spanned(nodes, "the scenario says how many nodes there are"));
+        return Err(Error::new_spanned(nodes, "`nodes` cannot be combined with `scenario`, which defines the nodes"));
     }
     let code = ItemFn { attrs: Vec::new(), ..function.clone() };
     let make = match service {
         Some(service) => quote!(|| #service),
-        // An error about a missing `Default` is shown where the service is named.
+        // Report a missing `Default` implementation at the type of the argument.
         None => quote_spanned!(cluster.ty.span()=> ::core::default::Default::default),
     };
     let scenario = scenario.as_deref().unwrap_or_default();
@@ -150,28 +161,31 @@ fn play(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     let name = &signature.ident;
     Ok(quote! {
         #code
-        ::schism::harness::Test::code(place, #scenario, #nodes)#(#settings)*.play(#make, #name);
+        ::schism::harness::SimulationTest::new_scripted(location, #scenario, #nodes)#(#settings)*.run_scripted(#make, #name);
     })
 }
 
-/// A test of what its function returns.
-fn check(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
+/// Expands a test whose function returns the system under test.
+fn expand_generated(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     let Arguments { scenario, nodes, service, settings } = arguments;
     let signature = &function.sig;
     if let Some(input) = signature.inputs.first() {
-        return Err(Error::new_spanned(input, "the function takes nothing: it makes a fresh service for each run"));
+        return Err(Error::new_spanned(
+            input,
+            "the function must not take arguments; it creates a new service for each run",
+        ));
     }
     if nodes.is_some() || service.is_some() {
-        let help = "`nodes` and `service` are for a test that is code: async fn name(cluster: Cluster<MyService>)";
+        let help = "`nodes` and `service` require an async test: async fn name(cluster: Cluster<MyService>)";
         return Err(Error::new_spanned(signature, help));
     }
     let scenario = scenario.as_deref().unwrap_or("service");
     let ReturnType::Type(_, service) = &signature.output else {
-        return Err(Error::new_spanned(signature, "the function returns the service under test"));
+        return Err(Error::new_spanned(signature, "the function must return the service under test"));
     };
     let body = &function.block;
     Ok(quote! {
         fn service() -> #service #body
-        ::schism::harness::Test::new(place, #scenario)#(#settings)*.check(service);
+        ::schism::harness::SimulationTest::new(location, #scenario)#(#settings)*.run(service);
     })
 }

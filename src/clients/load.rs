@@ -1,54 +1,55 @@
-//! The clients' load, as plain data.
+//! The configuration and script of the clients.
 
-use crate::scenario::{ScriptedOp, bounds};
+use crate::scenario::{ScriptedOp, limits};
 
-/// More than a sale may have.
-const SALES: u32 = bounds::OPERATIONS + 1;
+/// An exclusive upper bound on the number of operations in a sale.
+const SALE_OPERATIONS_END: u32 = limits::MAX_OPERATIONS + 1;
 
-/// What the clients of a run do, and how long they wait for answers.
+/// The operations and timeouts of the clients in a run.
 #[derive(Debug, Clone)]
-pub struct Load {
-    /// How many clients live at each site, by site.
+pub struct ClientLoad {
+    /// The number of clients at each site.
     pub clients: Vec<u16>,
-    /// The operations that they request, in order of planned time.
+    /// The operations, ordered by scheduled time.
     pub script: Vec<ScriptedOp>,
-    /// How many keys there are; final reads cover `0..keys`.
+    /// The number of keys. The final reads cover `0..keys`.
     pub keys: u32,
-    /// Whether clients learn of an operation when it is due and not before, and each key is written once (a sale).
+    /// Whether this is a ticket sale, in which clients receive each operation when it is due and each key is written
+    /// once.
     pub sale: bool,
-    /// How long a client waits for one attempt, in milliseconds.
+    /// The timeout for a single attempt, in milliseconds.
     pub attempt_timeout_ms: u64,
-    /// How long a client tries one operation in all, in milliseconds.
+    /// The timeout for an operation, including retries, in milliseconds.
     pub operation_timeout_ms: u64,
-    /// The longest pause between two reads of a client on a primary's own machine, in milliseconds; `None`: there are no such
-    /// clients.
-    pub primary_reads_ms: Option<u64>,
-    /// How long after the faults all clients must have been served and replicas be equal, in milliseconds.
+    /// The maximum interval between reads of the probe co-located with the leader, in milliseconds. `None` disables the
+    /// probe.
+    pub leader_read_interval_ms: Option<u64>,
+    /// The time after the last fault within which all clients must be served and all replicas must converge, in
+    /// milliseconds.
     pub recovery_ms: u64,
 }
 
-impl Load {
-    /// How many clients there are.
+impl ClientLoad {
     pub(crate) fn client_count(&self) -> u32 {
         self.clients.iter().map(|count| u32::from(*count)).sum()
     }
 
-    /// The number of a site's first client.
+    /// Returns the number of the first client at `site`.
     pub(super) fn first_client(&self, site: usize) -> u32 {
         self.clients[..site].iter().map(|count| u32::from(*count)).sum()
     }
 
-    /// The least number of operations that clients request: besides the script, each client has a closing get and put.
+    /// Returns the minimum number of operations: the script, plus a final get and put per client.
     pub(super) fn operations(&self) -> usize {
         if self.sale {
-            // How many will come is not known.
-            return SALES as usize;
+            // The number of purchases is not known in advance.
+            return SALE_OPERATIONS_END as usize;
         }
         self.script.len() + 2 * self.client_count() as usize
     }
 
-    /// Every id from this one on is free for operations outside the script.
+    /// Returns the first ID available for unscripted operations.
     pub(super) fn first_free_id(&self) -> u32 {
-        if self.sale { SALES } else { self.script.iter().map(|op| op.id + 1).max().unwrap_or(0) }
+        if self.sale { SALE_OPERATIONS_END } else { self.script.iter().map(|op| op.id + 1).max().unwrap_or(0) }
     }
 }

@@ -1,21 +1,21 @@
-//! Clients of a cluster: they follow a script and write the history. This is one workload of the simulated world, used
-//! for every system of the testbed and for every external service.
+//! Clients that execute a script against a cluster and record the history. This workload is used for all built-in
+//! systems and third-party services.
 //!
-//! * [`load`]: the clients' load, as plain data.
-//! * `client`: one client. `desk`: what all of them share.
-//! * `resident`: a client on a node's own machine.
-//! * [`sale`]: customers that come to a counter, who may be people.
-//! * `admin`: changes the cluster's members when faults ask for it.
+//! * [`load`]: the client configuration and script.
+//! * `client`: a single client. `shared_state`: the state shared by all clients.
+//! * `read_probe`: a client co-located with a node that probes for stale reads.
+//! * [`sale`]: the ticket sale workload, optionally driven by interactive customers.
+//! * `admin`: performs the membership changes that faults request.
 
 mod admin;
 mod client;
 pub mod load;
-mod resident;
+mod read_probe;
 pub mod sale;
-mod shared;
+mod shared_state;
 
-pub use load::Load;
-pub use sale::People;
+pub use load::ClientLoad;
+pub use sale::InteractiveCustomers;
 
 use crate::fault::model::FaultKind;
 use crate::fault::topology::Topology;
@@ -25,60 +25,65 @@ use crate::host::fabric::Fabric;
 use crate::host::recorder::Recorder;
 use crate::kv::{Key, Value};
 use crate::scenario::ScriptedOp;
-use crate::sim::{Workload, World};
-use crate::systems::{Cluster, Process};
-use crate::trace::{HostId, What, digest};
-use client::{Client, Script};
-use sale::Sale;
-use shared::Shared;
+use crate::sim::{SimulationSpec, Workload};
+use crate::systems::{Cluster, ProcessFuture};
+use crate::trace::{EventKind, HostId, digest};
+use client::{Client, OperationSource};
+use sale::SaleDispatcher;
+use shared_state::SharedState;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the nodes' states are compared once all clients are done.
-const POLL: Duration = Duration::from_millis(20);
+/// The interval at which node states are compared after all clients have finished.
+const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A cluster and its clients, as a workload of a world.
-pub struct Clients {
+/// The simulation workload that consists of a cluster and its clients.
+pub struct ClientWorkload {
     topology: Topology,
     tick: Duration,
-    load: Load,
-    shared: Rc<Shared>,
-    /// The client host on which an administrator works, if any fault asks for one.
+    load: ClientLoad,
+    shared: Rc<SharedState>,
+    /// The client host that runs the admin task, if the schedule has membership faults.
     administrator: Option<HostId>,
-    next_look_ns: Cell<u64>,
+    next_poll_ns: Cell<u64>,
 }
 
-impl Clients {
-    /// Clients with this load, before their first operation. If it is a sale, people may be the customers.
-    pub fn new(world: &World, load: &Load, cluster: Arc<dyn Cluster>, people: Option<Rc<dyn People>>) -> Clients {
+impl ClientWorkload {
+    /// Creates the workload. In a ticket sale, `customers` replaces the script if given.
+    pub fn new(
+        world: &SimulationSpec,
+        load: &ClientLoad,
+        cluster: Arc<dyn Cluster>,
+        customers: Option<Rc<dyn InteractiveCustomers>>,
+    ) -> ClientWorkload {
         let changes_members =
             world.schedule.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Membership { .. }));
         let administrator = world.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
-        let shared = Rc::new(Shared::new(load, cluster, world.quiet_from_ns(), people));
-        Clients {
+        let shared = Rc::new(SharedState::new(load, cluster, world.quiet_from_ns(), customers));
+        ClientWorkload {
             topology: world.topology.clone(),
             tick: Duration::from_millis(world.tick_ms),
             load: load.clone(),
             shared,
             administrator,
-            next_look_ns: Cell::new(0),
+            next_poll_ns: Cell::new(0),
         }
     }
 
-    /// The clients of a site, all on its client host.
-    fn at_site(&self, site: usize, host: &Host) -> Vec<Client> {
+    /// Creates the clients of a site, which all run on its client host.
+    fn create_site_clients(&self, site: usize, host: &Host) -> Vec<Client> {
         let sites = &self.topology.sites;
         let own = &sites[site].nodes;
         let others = || sites.iter().filter(|other| other.name != sites[site].name).flat_map(|other| &other.nodes);
-        // Nodes of sites without clients are read through by the first site that has clients.
+        // The first site with clients performs the final reads for sites without clients.
         let has_clients = |index: usize| sites[index].clients.is_some() && self.load.clients[index] > 0;
         let is_first = (0..sites.len()).find(|index| has_clients(*index)) == Some(site);
         let orphans =
             (0..sites.len()).filter(|index| is_first && !has_clients(*index)).flat_map(|index| &sites[index].nodes);
-        let reads_through: Vec<HostId> = own.iter().chain(orphans).copied().collect();
+        let final_read_nodes: Vec<HostId> = own.iter().chain(orphans).copied().collect();
         let client = |local: u32| {
             let id = self.load.first_client(site) + local;
             let mut nodes = own.clone();
@@ -88,56 +93,58 @@ impl Clients {
             }
             nodes.extend(others());
             let script = match &self.shared.sale {
-                Some(sale) => Script::Sale(sale.opens(id)),
-                None => Script::Planned(self.load.script.iter().filter(|op| op.client == id).copied().collect()),
+                Some(sale) => OperationSource::Sale(sale.subscribe(id)),
+                None => {
+                    OperationSource::Planned(self.load.script.iter().filter(|op| op.client == id).copied().collect())
+                }
             };
-            let reads_through = if local == 0 { reads_through.clone() } else { Vec::new() };
-            Client::new(id, host.clone(), self.shared.clone(), script, nodes, reads_through)
+            let final_read_nodes = if local == 0 { final_read_nodes.clone() } else { Vec::new() };
+            Client::new(id, host.clone(), self.shared.clone(), script, nodes, final_read_nodes)
         };
         (0..u32::from(self.load.clients[site])).map(client).collect()
     }
 
-    /// The script of a sale, as the customers came. Empty for other loads.
-    pub fn came(&self) -> Vec<ScriptedOp> {
-        self.shared.sale.as_ref().map(Sale::script).unwrap_or_default()
+    /// Takes the purchases that were made in a ticket sale. Returns an empty list for other workloads.
+    pub fn take_sale_script(&self) -> Vec<ScriptedOp> {
+        self.shared.sale.as_ref().map(SaleDispatcher::take_script).unwrap_or_default()
     }
 
-    /// The key-value map of each node whose state can be seen.
+    /// Returns the key-value map of each node that exposes its state.
     fn states(&self) -> BTreeMap<HostId, BTreeMap<Key, Value>> {
         let nodes = self.topology.node_ids();
-        nodes.filter_map(|node| Some((node, self.shared.cluster.state(node)?))).collect()
+        nodes.filter_map(|node| Some((node, self.shared.cluster.node_state(node)?))).collect()
     }
 }
 
-impl Workload for Clients {
+impl Workload for ClientWorkload {
     type Record = History;
 
-    fn node(&self, host: Host) -> Process {
-        let process = self.shared.cluster.process(host.clone());
-        let Some(pause_ms) = self.load.primary_reads_ms.filter(|_| self.shared.cluster.replicates_log()) else {
+    fn node(&self, host: Host) -> ProcessFuture {
+        let process = self.shared.cluster.node_process(host.clone());
+        let Some(pause_ms) = self.load.leader_read_interval_ms.filter(|_| self.shared.cluster.replicates_log()) else {
             return process;
         };
         let (keys, until_ns) = (self.load.keys, self.shared.quiet_from_ns);
         Box::pin(async move {
-            host.spawn(resident::read(host.clone(), keys, Duration::from_millis(pause_ms), until_ns));
+            host.spawn(read_probe::run(host.clone(), keys, Duration::from_millis(pause_ms), until_ns));
             process.await;
         })
     }
 
-    fn is_apart(&self) -> bool {
-        self.shared.cluster.is_apart()
+    fn needs_runtime_per_host(&self) -> bool {
+        self.shared.cluster.needs_runtime_per_host()
     }
 
-    fn client_host(&self, host: Host) -> Process {
-        let site = self.topology.site_of(host.id()).expect("a client host belongs to a site");
-        let clients = self.at_site(site, &host);
+    fn client_host(&self, host: Host) -> ProcessFuture {
+        let site = self.topology.site_of(host.id()).expect("a client host should belong to a site");
+        let clients = self.create_site_clients(site, &host);
         let administrator = (self.administrator == Some(host.id()))
-            .then(|| admin::administer(host.clone(), self.shared.cluster.clone()));
+            .then(|| admin::run_admin(host.clone(), self.shared.cluster.clone()));
         Box::pin(async move {
             administrator.map(|administrator| host.spawn(administrator));
             let running: Vec<_> = clients.into_iter().map(|client| host.spawn(client.run())).collect();
             for client in running {
-                client.await.expect("a client's panic ends the run");
+                client.await.expect("a client panic should have ended the run");
             }
         })
     }
@@ -147,30 +154,30 @@ impl Workload for Clients {
     }
 
     fn begin_instant(&self, now: Duration, fabric: &Fabric) -> Option<Duration> {
-        let paced = self.shared.cluster.pace().then_some(now + self.tick);
+        let paced = self.shared.cluster.sync_to_real_time().then_some(now + self.tick);
         let sale = self.shared.sale.as_ref();
         let next = sale.and_then(|sale| sale.begin_instant(now, self.shared.quiet_from_ns, fabric));
         paced.into_iter().chain(next).min()
     }
 
     fn is_done(&self, now_ns: u64) -> bool {
-        if now_ns < self.next_look_ns.get() || !self.shared.all_finished() {
+        if now_ns < self.next_poll_ns.get() || !self.shared.all_finished() {
             return false;
         }
-        self.next_look_ns.set(now_ns + POLL.as_nanos() as u64);
+        self.next_poll_ns.set(now_ns + CONVERGENCE_POLL_INTERVAL.as_nanos() as u64);
         let states = self.states();
         let mut states = states.values();
         let first = states.next();
         states.all(|state| Some(state) == first)
     }
 
-    fn patience(&self) -> Duration {
-        Duration::from_millis(self.load.recovery_ms) + self.shared.cluster.settling()
+    fn drain_timeout(&self) -> Duration {
+        Duration::from_millis(self.load.recovery_ms) + self.shared.cluster.convergence_delay()
     }
 
     fn finish(&self, recorder: &Recorder) -> History {
         for (node, state) in self.states() {
-            recorder.record(node, What::Final { state: digest::of(&state).0 as u64 });
+            recorder.record(node, EventKind::Final { state: digest::compute(&state).0 as u64 });
         }
         self.shared.take_history()
     }

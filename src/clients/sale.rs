@@ -1,7 +1,7 @@
-//! A sale: customers come when they come, and each client learns of an operation when it is due.
+//! The ticket sale workload, in which each client receives an operation only when it is due.
 //!
-//! They come by the script, or they are [`People`] who act while the run goes on. Either way a client is told before any host does
-//! something at that instant. So the repetition of a run with people, by the script that was made of it, is the same to the bit.
+//! Purchases come from the script or from [`InteractiveCustomers`]. In both cases, a client receives the operation
+//! before any host runs at that instant, so replaying the recorded script reproduces an interactive run exactly.
 
 use crate::history::Operation;
 use crate::host::fabric::Fabric;
@@ -13,85 +13,90 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// People who take part in a run while it goes on.
-pub trait People {
-    /// Who wants to buy what, since it was last asked: a client, and a key. It is asked every simulated millisecond; time stands still
-    /// for as long as this takes, so that simulated time can keep pace with theirs. Faults that they begin in the fabric must be
-    /// ended when this is called at the end of the load's time.
-    fn buy(&self, now: Duration, fabric: &Fabric) -> Vec<(u32, Key)>;
+/// A source of purchases made by people while a run is in progress.
+pub trait InteractiveCustomers {
+    /// Returns the purchases requested since the last call, as (client, key) pairs.
+    ///
+    /// Called every simulated millisecond. Simulated time does not advance during the call, so an implementation can
+    /// block to keep pace with real time. Any faults that it injects through `fabric` must be ended by the call at the
+    /// end of the workload.
+    fn poll_purchases(&self, now: Duration, fabric: &Fabric) -> Vec<(u32, Key)>;
 
-    /// One of their purchases has ended: it was answered, or given up.
-    fn ended(&self, operation: &Operation);
+    /// Called when a purchase completes or times out.
+    fn on_purchase_completed(&self, operation: &Operation);
 }
 
-/// How often people are asked what they do.
-const LOOK: Duration = Duration::from_millis(1);
+/// The interval at which interactive customers are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Where clients learn what they are to do.
-pub(super) struct Sale {
-    people: Option<Rc<dyn People>>,
-    /// When they were last asked.
-    asked: Cell<Option<Duration>>,
-    /// What is to come, by the script.
+/// Dispatches purchases to clients when they are due.
+pub(super) struct SaleDispatcher {
+    customers: Option<Rc<dyn InteractiveCustomers>>,
+    /// The time of the last poll.
+    last_poll: Cell<Option<Duration>>,
+    /// The scripted purchases that are not yet due.
     planned: RefCell<VecDeque<ScriptedOp>>,
-    /// What has come.
-    came: RefCell<Vec<ScriptedOp>>,
-    /// By client; none once the world is quiet.
-    counters: RefCell<BTreeMap<u32, mpsc::UnboundedSender<ScriptedOp>>>,
+    /// The purchases dispatched so far.
+    dispatched: RefCell<Vec<ScriptedOp>>,
+    /// The channel to each client. Cleared when the workload ends.
+    senders: RefCell<BTreeMap<u32, mpsc::UnboundedSender<ScriptedOp>>>,
 }
 
-impl Sale {
-    /// A sale by this script; of people, if there are some, in its place.
-    pub(crate) fn new(script: &[ScriptedOp], people: Option<Rc<dyn People>>) -> Sale {
-        let planned = if people.is_some() { VecDeque::new() } else { script.iter().copied().collect() };
-        Sale {
-            people,
-            asked: Cell::default(),
+impl SaleDispatcher {
+    /// Creates a sale that follows `take_script`, or `customers` if given.
+    pub(crate) fn new(script: &[ScriptedOp], customers: Option<Rc<dyn InteractiveCustomers>>) -> SaleDispatcher {
+        let planned = if customers.is_some() { VecDeque::new() } else { script.iter().copied().collect() };
+        SaleDispatcher {
+            customers,
+            last_poll: Cell::default(),
             planned: RefCell::new(planned),
-            came: RefCell::default(),
-            counters: RefCell::default(),
+            dispatched: RefCell::default(),
+            senders: RefCell::default(),
         }
     }
 
-    /// Where this client learns what it is to do.
-    pub(crate) fn opens(&self, client: u32) -> mpsc::UnboundedReceiver<ScriptedOp> {
-        let (counter, orders) = mpsc::unbounded_channel();
-        self.counters.borrow_mut().insert(client, counter);
-        orders
+    /// Returns the channel on which `client` receives its operations.
+    pub(crate) fn subscribe(&self, client: u32) -> mpsc::UnboundedReceiver<ScriptedOp> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.senders.borrow_mut().insert(client, sender);
+        receiver
     }
 
-    /// Tells clients what is due. Returns when something may be due again.
+    /// Dispatches the purchases that are due, and returns the next time at which one may be due.
     pub(crate) fn begin_instant(&self, now: Duration, quiet_from_ns: u64, fabric: &Fabric) -> Option<Duration> {
-        // An instant may begin again, if a process dies at it. In a repetition all that comes then comes at its first beginning.
-        let is_first = self.asked.replace(Some(now)) != Some(now);
-        let people = self.people.as_ref().filter(|_| is_first);
-        let purchases = people.map(|people| people.buy(now, fabric)).unwrap_or_default();
+        // This is called again for the same instant if a process crashes. Poll only on the first call, because a replay
+        // dispatches all purchases then.
+        let is_first = self.last_poll.replace(Some(now)) != Some(now);
+        let customers = self.customers.as_ref().filter(|_| is_first);
+        let purchases = customers.map(|customers| customers.poll_purchases(now, fabric)).unwrap_or_default();
         if now.as_nanos() as u64 >= quiet_from_ns {
-            self.counters.borrow_mut().clear();
+            self.senders.borrow_mut().clear();
             return None;
         }
         let at_us = now.as_micros() as u64;
         for (client, key) in purchases {
-            let id = self.came.borrow().len() as u32 + 1;
-            self.comes(ScriptedOp::purchase(id, client, at_us, key));
+            let id = self.dispatched.borrow().len() as u32 + 1;
+            self.dispatch(ScriptedOp::purchase(id, client, at_us, key));
         }
         while let Some(op) = self.next_due(at_us) {
-            self.comes(op);
+            self.dispatch(op);
         }
         let planned = self.planned.borrow().front().map(|op| Duration::from_micros(op.at_us));
-        if self.people.is_some() { Some(now + LOOK) } else { planned }
+        if self.customers.is_some() { Some(now + POLL_INTERVAL) } else { planned }
     }
 
-    /// One of their operations has ended.
-    pub(crate) fn ended(&self, operation: &Operation) {
-        if let Some(people) = self.people.as_ref().filter(|_| self.came.borrow().len() >= operation.id as usize) {
-            people.ended(operation);
+    /// Notifies the interactive customers if `operation` is one of their purchases.
+    pub(crate) fn on_completed(&self, operation: &Operation) {
+        if let Some(customers) =
+            self.customers.as_ref().filter(|_| self.dispatched.borrow().len() >= operation.id as usize)
+        {
+            customers.on_purchase_completed(operation);
         }
     }
 
-    /// The script that the run had.
-    pub(crate) fn script(&self) -> Vec<ScriptedOp> {
-        self.came.take()
+    /// Takes the dispatched purchases.
+    pub(crate) fn take_script(&self) -> Vec<ScriptedOp> {
+        self.dispatched.take()
     }
 
     fn next_due(&self, now_us: u64) -> Option<ScriptedOp> {
@@ -102,11 +107,11 @@ impl Sale {
         planned.pop_front()
     }
 
-    fn comes(&self, op: ScriptedOp) {
-        self.came.borrow_mut().push(op);
-        if let Some(counter) = self.counters.borrow().get(&op.client) {
-            // A client that has panicked ends the run.
-            let _ = counter.send(op);
+    fn dispatch(&self, op: ScriptedOp) {
+        self.dispatched.borrow_mut().push(op);
+        if let Some(sender) = self.senders.borrow().get(&op.client) {
+            // Sending fails only if the client panicked, which ends the run.
+            let _ = sender.send(op);
         }
     }
 }

@@ -1,105 +1,108 @@
-//! The operations of a run's clients, and how each attempt ended.
+//! A log of client operations and the result of each attempt, for failure reports.
 
-use crate::check::seconds;
+use crate::check::format_seconds;
 use crate::history::{History, Operation};
 use crate::host::lock;
-use crate::systems::Attempt;
+use crate::systems::OperationAttempt;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 /// An operation and its attempts.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Noted {
-    /// The key that it touches; operations on different keys do not interact.
+pub(super) struct OperationLog {
+    /// The key. Operations on different keys are independent.
     pub key: u64,
-    /// What was asked, in words.
-    pub asked: String,
-    /// In order.
-    pub attempts: Vec<Attempted>,
+    /// A description of the request.
+    pub request: String,
+    /// The attempts, in chronological order.
+    pub attempts: Vec<AttemptRecord>,
 }
 
 /// One attempt of an operation.
 #[derive(Debug, Clone)]
-pub(super) struct Attempted {
-    /// The node that was asked.
+pub(super) struct AttemptRecord {
+    /// The node that received the request.
     pub node: String,
-    /// When, in simulated nanoseconds.
+    /// The start time, in simulated nanoseconds.
     pub start_ns: u64,
-    /// The answer as text, and when it came; none if the run ended first.
-    pub answer: Option<(String, u64)>,
+    /// A description of the response and its arrival time, or `None` if the run ended first.
+    pub response: Option<(String, u64)>,
 }
 
-/// The attempts of a run, by operation.
-pub(super) type Attempts = Arc<Mutex<BTreeMap<u32, Noted>>>;
+/// The attempts of a run, keyed by operation ID.
+pub(super) type AttemptLog = Arc<Mutex<BTreeMap<u32, OperationLog>>>;
 
-/// Notes that an attempt is made of what was `asked` about a key.
-pub(super) fn begins(attempts: &Attempts, attempt: &Attempt<'_>, key: u64, asked: impl FnOnce() -> String) {
+/// Records the start of an attempt. `request` describes the operation.
+pub(super) fn record_start(
+    attempts: &AttemptLog,
+    attempt: &OperationAttempt<'_>,
+    key: u64,
+    request: impl FnOnce() -> String,
+) {
     let node = attempt.client.fabric().name(attempt.node).to_owned();
-    let begun = Attempted { node, start_ns: attempt.client.now_ns(), answer: None };
-    let new = || Noted { key, asked: asked(), attempts: Vec::new() };
-    lock(attempts).entry(attempt.operation).or_insert_with(new).attempts.push(begun);
+    let record = AttemptRecord { node, start_ns: attempt.client.now_ns(), response: None };
+    let new = || OperationLog { key, request: request(), attempts: Vec::new() };
+    lock(attempts).entry(attempt.operation).or_insert_with(new).attempts.push(record);
 }
 
-/// Notes how it ended, in words.
-pub(super) fn ends(attempts: &Attempts, attempt: &Attempt<'_>, in_words: String) {
-    if let Some(begun) = lock(attempts).get_mut(&attempt.operation).and_then(|noted| noted.attempts.last_mut()) {
-        begun.answer = Some((in_words, attempt.client.now_ns()));
+/// Records the result of an attempt.
+pub(super) fn record_result(attempts: &AttemptLog, attempt: &OperationAttempt<'_>, description: String) {
+    if let Some(record) = lock(attempts).get_mut(&attempt.operation).and_then(|log| log.attempts.last_mut()) {
+        record.response = Some((description, attempt.client.now_ns()));
     }
 }
 
-/// More attempts of one operation than this are counted, not listed.
-const TOLD: usize = 6;
+/// The maximum number of attempts listed per operation. Further attempts are only counted.
+const MAX_LISTED_ATTEMPTS: usize = 6;
 
-/// The attempts of an operation as a line: `client 0's #12 asked n2 at 0.414 s: unknown at 0.564 s; asked n1 at 0.600 s:
-/// Total(12) at 0.607 s`.
-fn line(operation: &Operation, attempts: &[Attempted]) -> String {
-    let told = attempts.iter().take(TOLD).map(|attempt| {
-        let answer = match &attempt.answer {
-            Some((answer, at_ns)) => format!("{} at {}", short(answer), seconds(*at_ns)),
-            None => "the run ended first".into(),
+/// Formats the attempts of an operation: `client 0's #12 sent to n2 at 0.414 s: unknown at 0.564 s; sent to n1 at 0.600
+/// s: Total(12) at 0.607 s`.
+fn format_attempts(operation: &Operation, attempts: &[AttemptRecord]) -> String {
+    let parts = attempts.iter().take(MAX_LISTED_ATTEMPTS).map(|attempt| {
+        let response = match &attempt.response {
+            Some((response, at_ns)) => format!("{} at {}", abbreviate(response), format_seconds(*at_ns)),
+            None => "no response before the end of the run".into(),
         };
-        format!("asked {} at {}: {answer}", attempt.node, seconds(attempt.start_ns))
+        format!("sent to {} at {}: {response}", attempt.node, format_seconds(attempt.start_ns))
     });
-    let mut told: Vec<String> = told.collect();
-    if attempts.len() > TOLD {
-        told.push(format!("and {} times more", attempts.len() - TOLD));
+    let mut parts: Vec<String> = parts.collect();
+    if attempts.len() > MAX_LISTED_ATTEMPTS {
+        parts.push(format!("and {} more attempts", attempts.len() - MAX_LISTED_ATTEMPTS));
     }
-    format!("client {}'s #{} {}", operation.client, operation.id, told.join("; "))
+    format!("client {}'s #{} {}", operation.client, operation.id, parts.join("; "))
 }
 
-/// The attempts of those of the `named` operations that took several.
-pub(super) fn lines(history: &History, attempts: &Attempts, named: &[u32]) -> Vec<String> {
+/// Returns one line for each operation in `named` that was retried.
+pub(super) fn format_retries(history: &History, attempts: &AttemptLog, named: &[u32]) -> Vec<String> {
     let attempts = lock(attempts);
     let named = history.operations.iter().filter(|operation| named.contains(&operation.id));
-    let several = named.filter_map(|operation| Some((operation, &attempts.get(&operation.id)?.attempts)));
-    several.filter(|(_, all)| all.len() > 1).map(|(operation, all)| line(operation, all)).collect()
+    let with_attempts = named.filter_map(|operation| Some((operation, &attempts.get(&operation.id)?.attempts)));
+    with_attempts.filter(|(_, all)| all.len() > 1).map(|(operation, all)| format_attempts(operation, all)).collect()
 }
 
-/// The most rows of a table.
-const ROWS: usize = 6;
-/// Columns of a cell.
-const CELL: usize = 36;
+const MAX_ROWS: usize = 6;
+const MAX_CELL_WIDTH: usize = 36;
 
-/// The `named` operations, and those on the same key that were answered last before `until_ns`, with their answers: a row for each,
-/// with a mark at those that are named.
-pub(super) fn table(history: &History, attempts: &Attempts, named: &[u32], until_ns: u64) -> Vec<String> {
+/// Formats a table of the operations in `named`, marked with `>`, and the most recent other operations on the same key
+/// that started by `until_ns`.
+pub(super) fn format_table(history: &History, attempts: &AttemptLog, named: &[u32], until_ns: u64) -> Vec<String> {
     let attempts = lock(attempts);
-    let Some(key) = named.iter().find_map(|id| attempts.get(id)).map(|noted| noted.key) else { return Vec::new() };
+    let Some(key) = named.iter().find_map(|id| attempts.get(id)).map(|log| log.key) else { return Vec::new() };
     let of_key = history.operations.iter().filter(|operation| operation.start_ns <= until_ns);
-    let mut rows: Vec<(&Operation, &Noted)> =
+    let mut rows: Vec<(&Operation, &OperationLog)> =
         of_key.filter_map(|operation| Some((operation, attempts.get(&operation.id)?))).collect();
-    rows.retain(|(operation, noted)| noted.key == key || named.contains(&operation.id));
+    rows.retain(|(operation, log)| log.key == key || named.contains(&operation.id));
     rows.sort_by_key(|(operation, _)| std::cmp::Reverse((named.contains(&operation.id), operation.end_ns)));
-    rows.truncate(ROWS);
+    rows.truncate(MAX_ROWS);
     rows.sort_by_key(|(operation, _)| (operation.start_ns, operation.id));
-    let cells = rows.iter().map(|(operation, noted)| {
-        let node = noted.attempts.last().map_or("", |last| &last.node);
-        let answer = operation.outcome().and(noted.attempts.last()).and_then(|last| last.answer.as_ref());
+    let cells = rows.iter().map(|(operation, log)| {
+        let node = log.attempts.last().map_or("", |last| &last.node);
+        let response = operation.outcome().and(log.attempts.last()).and_then(|last| last.response.as_ref());
         [
             format!("{} client {}", if named.contains(&operation.id) { ">" } else { " " }, operation.client),
-            short(&noted.asked),
-            answer.map_or("unknown".to_owned(), |(answer, _)| short(answer)),
-            format!("{node}  {} to {}", seconds(operation.start_ns), seconds(operation.end_ns)),
+            abbreviate(&log.request),
+            response.map_or("unknown".to_owned(), |(response, _)| abbreviate(response)),
+            format!("{node}  {} to {}", format_seconds(operation.start_ns), format_seconds(operation.end_ns)),
         ]
     });
     let cells: Vec<[String; 4]> = cells.collect();
@@ -107,16 +110,18 @@ pub(super) fn table(history: &History, attempts: &Attempts, named: &[u32], until
     let [first, second, third] = [0, 1, 2].map(width);
     cells
         .iter()
-        .map(|[who, asked, told, when]| format!("{who:first$}  {asked:second$}  {told:third$}  {when}"))
+        .map(|[client, request, result, timing]| {
+            format!("{client:first$}  {request:second$}  {result:third$}  {timing}")
+        })
         .collect()
 }
 
-/// A long text without its middle: of a list, the end tells most.
-fn short(text: &str) -> String {
-    let letters: Vec<char> = text.chars().collect();
-    if letters.len() <= CELL {
+/// Shortens `text` by removing the middle, because the end of a list is usually the most informative.
+fn abbreviate(text: &str) -> String {
+    let chars: Vec<char> = text.chars().collect();
+    if chars.len() <= MAX_CELL_WIDTH {
         return text.to_owned();
     }
-    let (head, tail) = (&letters[..CELL / 2 - 2], &letters[letters.len() - CELL / 2..]);
+    let (head, tail) = (&chars[..MAX_CELL_WIDTH / 2 - 2], &chars[chars.len() - MAX_CELL_WIDTH / 2..]);
     head.iter().chain(&['.', '.']).chain(tail).collect()
 }

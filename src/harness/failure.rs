@@ -1,47 +1,47 @@
-//! Why a test fails, as data; `story.rs` puts it into words.
+//! The reasons for which a test can fail. `failure_report.rs` formats them.
 
-use super::runner::Ran;
-use crate::run::vacuity::tally::Shortfall;
-use crate::shrink::Shrunk;
+use super::runner::RunResult;
+use crate::run::vacuity::tally::InconclusiveSeeds;
+use crate::shrink::ShrinkResult;
 use std::path::PathBuf;
 
-/// Why a test fails.
-pub(super) enum Failure {
-    /// A run broke something.
-    Broken(Box<Broken>),
-    /// Nothing broke, but too many runs prove nothing.
-    Inconclusive(Shortfall),
-    /// The test could not be carried out, or two runs of one seed differ.
+/// The reason why a test failed.
+pub(super) enum TestFailure {
+    /// A run failed a check, panicked or hung.
+    Violation(Box<FailingRun>),
+    /// No run failed, but too many were inconclusive.
+    Inconclusive(InconclusiveSeeds),
+    /// The test could not be run, or two runs of the same seed differed.
     Harness(String),
 }
 
-/// A run that broke something.
-pub(super) struct Broken {
-    pub origin: Origin,
-    /// The run. Its `table` and `attempts` are those of the shrunk run, if there is one.
-    pub ran: Ran,
-    /// The same, shrunk.
-    pub smaller: Option<Smaller>,
-    /// Where it was kept among the regressions, if that was asked for.
+/// The details of a failing run.
+pub(super) struct FailingRun {
+    pub origin: RunOrigin,
+    /// The result of the run. `table` and `attempts` come from the minimized run, if there is one.
+    pub result: RunResult,
+    /// The minimized run, if shrinking succeeded.
+    pub minimized: Option<MinimizedRun>,
+    /// The path of the saved regression file, if saving was requested.
     pub saved: Option<Result<PathBuf, String>>,
 }
 
-/// What was run.
-pub(super) enum Origin {
-    /// A seed, the `count`-th of `seeds`.
+/// The input that produced a run.
+pub(super) enum RunOrigin {
+    /// A seed, which was number `count` of `seeds`.
     Seed { seed: u64, count: u64, seeds: u64 },
-    /// A file kept among the regressions.
+    /// A saved regression file.
     Regression(PathBuf),
-    /// A file that was asked for.
+    /// A file named by `SCHISM_REPLAY`.
     Replay(PathBuf),
 }
 
-/// A shrunk run and its file.
-pub(super) struct Smaller {
+/// A minimized run and the file that stores it.
+pub(super) struct MinimizedRun {
     pub file: PathBuf,
-    pub shrunk: Shrunk,
-    /// Whether an earlier test shrunk it.
-    pub is_old: bool,
-    /// What shrinking was allowed to spend, in simulated seconds.
+    pub shrunk: ShrinkResult,
+    /// Whether the run was minimized by an earlier invocation of the test.
+    pub is_cached: bool,
+    /// The shrink budget, in simulated seconds.
     pub budget_s: u64,
 }

@@ -1,31 +1,32 @@
-//! Models that are ready to use, and how the operations of a scenario's script translate to them.
+//! Built-in models, and the mapping from scripted operations to their operations.
 //!
-//! Each is one object, whatever key a scripted operation names; [`PerKey`] makes one of every key. Puts and compare-and-sets of
-//! the script change the object, each with a unique value, and gets read it. Operations and answers can be serialised, so a test
-//! may send them as they are. The models and their checkers are those of [`crate::check::models`].
+//! Each model is a single object that ignores the scripted key. Use [`PerKey`] for one object per key. Scripted puts
+//! and compare-and-sets become writes with unique values, and gets become reads. Operations and responses are
+//! serializable, so a test can send them directly. The models and their checkers are defined in
+//! [`crate::check::models`].
 
 pub use crate::check::models::{
-    Bank, BankAnswer, BankOp, Counter, CounterOp, KeyValue, Lock, LockAnswer, LockOp, LockState, Log, LogAnswer, LogOp,
-    PerKey, Queue, QueueAnswer, QueueOp, Register, Set, SetAnswer, SetOp,
+    Bank, BankOp, BankResponse, Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, LockState, Log, LogOp,
+    LogResponse, PerKey, Queue, QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
 };
 
-use super::service::Object;
+use super::service::WorkloadModel;
 use crate::kv::{Key, Op, Response};
 
-impl Object for KeyValue {
-    fn operation(&self, op: &Op) -> Op {
+impl WorkloadModel for KeyValue {
+    fn map_operation(&self, op: &Op) -> Op {
         *op
     }
 
-    fn outcome(&self, ret: &Response) -> Response {
+    fn to_kv_response(&self, ret: &Response) -> Response {
         *ret
     }
 
-    const IS_STORE: bool = true;
+    const IS_KEY_VALUE: bool = true;
 }
 
-impl Object for Register {
-    fn operation(&self, op: &Op) -> Op {
+impl WorkloadModel for Register {
+    fn map_operation(&self, op: &Op) -> Op {
         let key = Key(0);
         match *op {
             Op::Get { .. } => Op::Get { key },
@@ -35,76 +36,77 @@ impl Object for Register {
         }
     }
 
-    fn outcome(&self, ret: &Response) -> Response {
+    fn to_kv_response(&self, ret: &Response) -> Response {
         *ret
     }
 }
 
-/// The script always adds 1.
-impl Object for Counter {
-    fn operation(&self, op: &Op) -> CounterOp {
+/// Every scripted write adds 1.
+impl WorkloadModel for Counter {
+    fn map_operation(&self, op: &Op) -> CounterOp {
         if op.is_write() { CounterOp::Add(1) } else { CounterOp::Read }
     }
 }
 
-impl Object for Set {
-    fn operation(&self, op: &Op) -> SetOp {
-        op.written().map_or(SetOp::Read, SetOp::Add)
+impl WorkloadModel for Set {
+    fn map_operation(&self, op: &Op) -> SetOp {
+        op.written_value().map_or(SetOp::Read, SetOp::Add)
     }
 }
 
-impl Object for Queue {
-    fn operation(&self, op: &Op) -> QueueOp {
-        op.written().map_or(QueueOp::Dequeue, QueueOp::Enqueue)
+impl WorkloadModel for Queue {
+    fn map_operation(&self, op: &Op) -> QueueOp {
+        op.written_value().map_or(QueueOp::Dequeue, QueueOp::Enqueue)
     }
 }
 
-/// A client reads from the record that it has just appended, and otherwise from the beginning.
-impl Object for Log {
-    fn operation(&self, op: &Op) -> LogOp {
-        self.operation_after(op, None)
+/// A client reads from the record that it has just appended, or otherwise from the start of the log.
+impl WorkloadModel for Log {
+    fn map_operation(&self, op: &Op) -> LogOp {
+        self.map_operation_after(op, None)
     }
 
-    fn operation_after(&self, op: &Op, last: Option<&LogAnswer>) -> LogOp {
-        let own = if let Some(LogAnswer::Appended(Some(index))) = last { *index } else { 0 };
-        op.written().map_or(LogOp::Read { from: own }, LogOp::Append)
+    fn map_operation_after(&self, op: &Op, last: Option<&LogResponse>) -> LogOp {
+        let own = if let Some(LogResponse::Appended(Some(index))) = last { *index } else { 0 };
+        op.written_value().map_or(LogOp::Read { from: own }, LogOp::Append)
     }
 }
 
-impl Object for Bank {
-    /// What is written decides who pays whom, and up to a third of the opening balance.
-    fn operation(&self, op: &Op) -> BankOp {
-        let (accounts, Some(value)) = (self.accounts as u64, op.written()) else { return BankOp::Read };
+impl WorkloadModel for Bank {
+    /// Derives the accounts and the amount from the written value. The amount is at most a third of the opening
+    /// balance.
+    fn map_operation(&self, op: &Op) -> BankOp {
+        let (accounts, Some(value)) = (self.accounts as u64, op.written_value()) else { return BankOp::Read };
         let from = value % accounts;
         let to = (from + 1 + value / accounts % (accounts - 1)) % accounts;
-        BankOp::Transfer { from: from as usize, to: to as usize, amount: 1 + value % (self.opening / 3).max(1) }
+        BankOp::Transfer { from: from as usize, to: to as usize, amount: 1 + value % (self.initial_balance / 3).max(1) }
     }
 }
 
-/// A client that holds the lock releases it next; all others try to acquire it.
-impl Object for Lock {
-    fn operation(&self, op: &Op) -> LockOp {
-        self.operation_after(op, None)
+/// A client releases the lock if it holds it, and otherwise tries to acquire it.
+impl WorkloadModel for Lock {
+    fn map_operation(&self, op: &Op) -> LockOp {
+        self.map_operation_after(op, None)
     }
 
-    fn operation_after(&self, _: &Op, last: Option<&LockAnswer>) -> LockOp {
+    fn map_operation_after(&self, _: &Op, last: Option<&LockResponse>) -> LockOp {
         match last {
-            Some(LockAnswer::Granted { token }) => LockOp::Release { token: *token },
+            Some(LockResponse::Granted { token }) => LockOp::Release { token: *token },
             _ => LockOp::Acquire,
         }
     }
 }
 
-impl<M: Object> Object for PerKey<M> {
-    fn operation(&self, op: &Op) -> Self::Op {
-        (u64::from(op.key().0), self.0.operation(op))
+impl<M: WorkloadModel> WorkloadModel for PerKey<M> {
+    fn map_operation(&self, op: &Op) -> Self::Op {
+        (u64::from(op.key().0), self.0.map_operation(op))
     }
 
-    fn operation_after(&self, op: &Op, last: Option<&M::Ret>) -> Self::Op {
-        (u64::from(op.key().0), self.0.operation_after(op, last))
+    fn map_operation_after(&self, op: &Op, last: Option<&M::Ret>) -> Self::Op {
+        (u64::from(op.key().0), self.0.map_operation_after(op, last))
     }
 
-    fn outcome(&self, ret: &M::Ret) -> Response {
-        self.0.outcome(ret)
+    fn to_kv_response(&self, ret: &M::Ret) -> Response {
+        self.0.to_kv_response(ret)
     }
 }

@@ -1,15 +1,16 @@
-//! What a test of a service needs, in one line: `use schism::prelude::*;`.
+//! The types needed to test a service. Import them with `use run_grader::prelude::*;`.
 //!
-//! The attribute is not among it: `test` would be ambiguous with Rust's own. Write `#[schism::test(...)]`.
+//! The test attribute is not included, because it would conflict with the built-in `test`. Write
+//! `#[run_grader::test(...)]` instead.
 
-pub use crate::check::linearizability::model::{Model, Times};
+pub use crate::check::linearizability::model::{Model, OperationTimes};
 pub use crate::harness::models::{
-    Bank, BankAnswer, BankOp, Counter, CounterOp, Lock, LockAnswer, LockOp, Log, LogAnswer, LogOp, PerKey, Queue,
-    QueueAnswer, QueueOp, Register, Set, SetAnswer, SetOp,
+    Bank, BankOp, BankResponse, Counter, CounterOp, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue,
+    QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
 };
-pub use crate::harness::{Answer, Call, Cluster, KeyValue, Object, Service, Unanswered};
+pub use crate::harness::{CallRequest, CallResult, ClientError, Cluster, KeyValue, Service, WorkloadModel};
 pub use crate::host::Host;
-pub use crate::host::stream::{Listener, Stream};
-pub use crate::kv::{self, Op, Response, Tag};
+pub use crate::host::stream::{Stream, StreamListener};
+pub use crate::kv::{self, Op, RequestId, Response};
 pub use crate::run::System;
-pub use crate::trace::{Role, Scope};
+pub use crate::trace::{KeyScope, Role};

@@ -1,43 +1,43 @@
-//! How far a test is, for somebody who waits for it at a terminal.
+//! A progress line for tests that run in a terminal.
 //!
-//! libtest keeps what tests print, but not what is written to the standard error itself. The line is written from where the
-//! cursor is, and the cursor goes back there: what libtest writes next replaces it.
+//! libtest captures `eprint!` but not direct writes to stderr. The cursor is restored after each update, so libtest's
+//! next output overwrites the line.
 
 use crate::host::lock;
 use std::io::{IsTerminal, Write};
 use std::sync::Mutex;
 
-/// A line may not be wrapped, or the cursor would not find back.
-const WIDTH: usize = 70;
+/// The maximum line width. If the line wrapped, the cursor position could not be restored.
+const MAX_WIDTH: usize = 70;
 
-/// The line that tells how far a test is.
+/// The progress line of a test.
 #[derive(Default)]
-pub(super) struct Progress {
-    /// How many runs were made to shrink a failing one.
+pub(super) struct ProgressLine {
+    /// The number of shrink candidates run so far.
     runs: Mutex<u64>,
 }
 
-impl Progress {
-    /// Shows a text in place of the one before.
+impl ProgressLine {
+    /// Replaces the progress line with `text`.
     pub(crate) fn show(&self, text: &str) {
         let mut stderr = std::io::stderr().lock();
         if stderr.is_terminal() {
-            let line: String = text.chars().take(WIDTH).collect();
-            // Nobody misses a progress line that cannot be written.
+            let line: String = text.chars().take(MAX_WIDTH).collect();
+            // Progress output is best-effort.
             let _ = write!(stderr, "\x1b7{line}\x1b[K\x1b8").and_then(|()| stderr.flush());
         }
     }
 
-    /// One more run was made to shrink a failing one.
-    pub(crate) fn shrinks(&self, test: &str) {
+    /// Counts a shrink candidate and updates the line.
+    pub(crate) fn record_shrink_run(&self, test: &str) {
         let mut runs = lock(&self.runs);
         *runs += 1;
-        self.show(&format!("{test} fails; looking for the smallest run that does: {runs} tried"));
+        self.show(&format!("{test} failed; minimizing ({runs} runs)"));
     }
 }
 
-/// The line goes with the test.
-impl Drop for Progress {
+/// Clears the line.
+impl Drop for ProgressLine {
     fn drop(&mut self) {
         self.show("");
     }

@@ -1,25 +1,25 @@
-//! One run of a test: on a thread of its own, or in a process of its own.
+//! Executes a single run of a test in its own thread or process.
 //!
-//! tokio drops the tasks of a killed runtime in an order that depends on how many tasks the *process* ever
-//! spawned. Code that calls `tokio::spawn` itself, as most libraries do, therefore replays only in a fresh
-//! process: the test's executable runs itself again with `--exact`, and the child writes what it found to a file.
-//! Code that starts all its tasks with `Host::spawn` may share a process, which is faster.
+//! When a runtime shuts down, tokio drops its tasks in an order that depends on how many tasks the *process* has ever
+//! spawned. Code that calls `tokio::spawn`, as most libraries do, is therefore deterministic only in a new process. The
+//! test executable starts itself again with `--exact`, and the child writes its result to a file. Code that starts all
+//! tasks with `Host::spawn` can share a process, which is faster.
 
-use super::attempts::{self, Attempts};
-use super::cluster::Fresh;
-use super::progress::Progress;
-use super::settings::{HTML, Isolation, REPLAY, Settings};
-use super::{prints, rerun};
-use crate::host::namespaces::{may_mount, mounting};
-use crate::host::{echo, folder, lock, machine, panics};
-use crate::report::page::page;
+use super::attempts::{self, AttemptLog};
+use super::progress::ProgressLine;
+use super::service_adapter::TestInstance;
+use super::settings::{HTML_VAR, Isolation, REPLAY_VAR, TestSettings};
+use super::{node_output, repro_command};
+use crate::host::namespaces::{check_can_mount, mount_namespace_command};
+use crate::host::{data_dir, interpose, lock, output_tags, panics};
+use crate::report::html::render_html_report;
 use crate::report::recording;
-use crate::rng::seeds::SEED;
-use crate::run::{Options, Reason, Run, RunError, Verdict, run_subject};
-use crate::scenario::{Scenario, Situation};
-use crate::shrink::{Failed, Oracle, PANIC, Trial, names};
-use crate::sim::{Pulse, SimulationError};
-use crate::sweep::worker::Worker;
+use crate::rng::seeds::SEED_ENV_VAR;
+use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, Verdict, run_target};
+use crate::scenario::{CoveragePoint, Scenario};
+use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
+use crate::sim::{SimulationError, StepCounter};
+use crate::sweep::worker::WorkerProcess;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -30,305 +30,315 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Set in a child process: the file that holds its [`Request`]. Requests and replies are files because the standard streams
-/// belong to libtest and to the service.
-const CHILD: &str = "SCHISM_CHILD";
-/// The extension that turns the path of a request into that of its reply.
-const REPLY: &str = "reply";
-/// A run is looked at this often.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Its nodes hang if they are at the same step of the simulator each time. A step takes them less than a millisecond.
-const LOOKS: u32 = 600;
-/// The name under which a run that hung fails, beside the names of checks and [`PANIC`].
-pub(super) const HANG: &str = "hang";
+/// The environment variable that gives a child process the path of its [`ChildRequest`]. Files are used because libtest
+/// and the service own the standard streams.
+const CHILD_VAR: &str = "SCHISM_CHILD";
+/// The file extension of the reply to a request.
+const REPLY_EXTENSION: &str = "reply";
+/// The interval at which the watchdog polls a run.
+const WATCHDOG_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of consecutive polls at the same simulator step after which a run is considered hung. A step normally
+/// takes less than a millisecond.
+const MAX_STALLED_POLLS: u32 = 600;
+/// The check name under which a hang is reported.
+pub(super) const HANG_CHECK: &str = "hang";
 
-/// What became of one run.
+/// The result of one run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Ran {
-    /// What failed, strongest first: checks, or a panic, or a hang.
-    pub failed: Vec<Failed>,
-    /// When the failure was undeniable, in simulated nanoseconds.
+pub(super) struct RunResult {
+    /// The failed checks, panic or hang, most severe first.
+    pub failed: Vec<FailedCheck>,
+    /// The time at which the failure became certain, in simulated nanoseconds.
     pub at_ns: Option<u64>,
-    /// Why the run proves nothing, if nothing failed.
-    pub reasons: Vec<Reason>,
-    /// How often each situation occurred.
-    pub situations: BTreeMap<Situation, u64>,
-    /// The operations that the first failure rests on, among others on the same key, as the rows of a table.
+    /// The reasons why the run is inconclusive, if nothing failed.
+    pub reasons: Vec<InconclusiveReason>,
+    /// The hit count of each coverage point.
+    pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// Table rows for the operations involved in the first failure and others on the same key.
     pub table: Vec<String>,
-    /// The attempts of those that took several, a line for each operation.
+    /// One line for each of those operations that was retried.
     pub attempts: Vec<String>,
-    /// The contents of its trace file, if requested.
+    /// The encoded trace, if requested.
     pub trace: Option<Vec<u8>>,
-    /// How much time was simulated, in milliseconds.
+    /// The simulated duration, in milliseconds.
     pub simulated_ms: u64,
-    /// The run's digest; none if it did not end.
+    /// The digest, or `None` if the run did not complete.
     pub digest: Option<Digest>,
-    /// How many threads its nodes started, as far as that is known.
+    /// The number of threads that the nodes are known to have started.
     pub threads: u32,
-    /// The names of those that worked in the nodes' folders.
-    pub on_files: Vec<String>,
-    /// The run in explicit form, as TOML; none if it did not end.
+    /// The names of the threads that accessed the nodes' data directories.
+    pub file_threads: Vec<String>,
+    /// The run in explicit form as TOML, or `None` if it did not complete.
     pub explicit: Option<String>,
-    /// The page that shows it, if one was asked for.
-    pub page: Option<PathBuf>,
+    /// The path of the HTML report, if requested.
+    pub html_report: Option<PathBuf>,
 }
 
-impl Ran {
-    fn of(run: Run, attempts: &Attempts, wish: Wish) -> Ran {
-        let shown = run.outcome.violations.first().map(|violation| &violation.certificate);
-        let named = shown.map_or(&[][..], |certificate| &certificate.operations);
-        let until_ns = shown.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
-        let ran = Ran {
-            reasons: if shown.is_some() { Vec::new() } else { run.reasons.clone() },
-            situations: run.outcome.situations.clone(),
-            table: attempts::table(&run.history, attempts, named, until_ns),
-            attempts: attempts::lines(&run.history, attempts, named),
-            trace: wish.trace.then(|| recording::encode(&run.trace, "")),
+impl RunResult {
+    fn from_run(run: CompletedRun, attempts: &AttemptLog, capture: CaptureOptions) -> RunResult {
+        let first_certificate = run.outcome.violations.first().map(|violation| &violation.certificate);
+        let named = first_certificate.map_or(&[][..], |certificate| &certificate.operations);
+        let until_ns = first_certificate.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
+        let partial = RunResult {
+            reasons: if first_certificate.is_some() { Vec::new() } else { run.reasons.clone() },
+            coverage: run.outcome.coverage.clone(),
+            table: attempts::format_table(&run.history, attempts, named, until_ns),
+            attempts: attempts::format_retries(&run.history, attempts, named),
+            trace: capture.trace.then(|| recording::encode_trace(&run.trace, "")),
             digest: Some(run.outcome.digest),
-            threads: machine::threads(),
-            on_files: folder::found().threads,
-            ..Ran::default()
+            threads: interpose::spawned_thread_count(),
+            file_threads: data_dir::diagnostics().foreign_threads,
+            ..RunResult::default()
         };
-        let Trial { failed, at_ns, simulated_ms, explicit, .. } = Trial::from(run);
-        Ran { failed, at_ns, simulated_ms, explicit: explicit.map(|explicit| explicit.to_toml()), ..ran }
+        let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
+        RunResult { failed, at_ns, simulated_ms, explicit: explicit.map(|explicit| explicit.to_toml()), ..partial }
     }
 
-    /// A run that did not end.
-    fn broken(failed: &str, sentence: String) -> Ran {
-        Ran { failed: vec![Failed::named(failed, sentence)], ..Ran::default() }
+    /// Returns the result of a run that did not complete.
+    fn aborted(check: &str, message: String) -> RunResult {
+        RunResult { failed: vec![FailedCheck::new(check, message)], ..RunResult::default() }
     }
 }
 
-/// What a run should yield besides its result.
+/// The artifacts to capture from a run.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Wish {
-    /// Its events.
+pub(super) struct CaptureOptions {
+    /// Whether to return the trace.
     pub trace: bool,
-    /// What nodes print, on the screen; the run must have a process of its own.
+    /// Whether to print the output of the nodes. Requires process isolation.
     pub echo: bool,
 }
 
-/// What is run: a seed of the test's scenario, or a scenario in explicit form.
+/// The input of a run: a seed for the test's scenario, or a scenario in explicit form.
 #[derive(Clone, Copy)]
-pub(super) enum Case<'a> {
+pub(super) enum RunInput<'a> {
     Seed(u64),
     Explicit(&'a Scenario),
 }
 
-/// A run that a child process is to make.
+/// A request for a child process to execute a run.
 #[derive(Serialize, Deserialize)]
-struct Request {
+struct ChildRequest {
     seed: u64,
     /// A scenario in explicit form to run instead of the test's, as TOML.
     explicit: Option<String>,
-    wish: Wish,
-    /// Where nodes have their folders, if the process may mount file systems.
-    folders: Option<PathBuf>,
+    capture: CaptureOptions,
+    /// The parent of the nodes' data directories, if the process may mount file systems.
+    data_dirs: Option<PathBuf>,
 }
 
-/// Makes what is run, for a scenario and a seed.
-pub(super) type Make = dyn Fn(&Scenario, u64) -> Result<Fresh, RunError> + Send + Sync;
+/// A function that creates the system under test for a scenario and a seed.
+pub(super) type InstanceFactory = dyn Fn(&Scenario, u64) -> Result<TestInstance, RunError> + Send + Sync;
 
-/// Makes the runs of a test.
+/// Executes the individual runs of a test.
 pub(super) struct Runner {
-    pub settings: Settings,
+    pub settings: TestSettings,
     pub scenario: Scenario,
-    /// Makes a fresh service or cluster for the run of a scenario and a seed.
-    pub make: Box<Make>,
-    /// Folder for what runs leave behind.
-    pub folder: PathBuf,
-    /// Whether a node has asked for a folder: runs are then made where they may mount one.
-    pub mounts: AtomicBool,
+    pub factory: Box<InstanceFactory>,
+    /// The directory for output files.
+    pub output_dir: PathBuf,
+    /// Whether a node has requested a data directory. If so, runs execute in a namespace that allows mounting.
+    pub needs_mounts: AtomicBool,
 }
 
 impl Runner {
-    /// One run.
+    /// Executes one run.
     ///
     /// # Errors
-    /// When it could not be carried out: an error of the test, not of the service.
-    pub(super) fn run(self: &Arc<Self>, case: Case<'_>, wish: Wish) -> Result<Ran, String> {
-        let (seed, explicit) = match case {
-            Case::Seed(seed) => (seed, None),
-            Case::Explicit(scenario) => {
-                (scenario.explicit.as_ref().ok_or("the file carries no recorded run")?.seed, Some(scenario))
+    /// Returns an error if the run could not be executed. This indicates a problem with the test, not with the service.
+    pub(super) fn run(self: &Arc<Self>, input: RunInput<'_>, capture: CaptureOptions) -> Result<RunResult, String> {
+        let (seed, explicit) = match input {
+            RunInput::Seed(seed) => (seed, None),
+            RunInput::Explicit(scenario) => {
+                (scenario.explicit.as_ref().ok_or("the file does not contain a recorded run")?.seed, Some(scenario))
             }
         };
         if self.settings.isolation == Isolation::Thread {
-            return self.on_thread(seed, explicit.cloned(), wish, None);
+            return self.run_on_thread(seed, explicit.cloned(), capture, None);
         }
-        let folders = self.mounts.load(Ordering::Relaxed).then(|| self.folder.join("folders"));
-        let request = Request { seed, explicit: explicit.map(Scenario::to_toml), wish, folders };
-        match self.in_child(&request) {
-            Err(why) if why == folder::ASIDE && request.folders.is_none() => {
-                may_mount().map_err(|why| format!("host.folder() mounts a file system, but {why}"))?;
-                self.mounts.store(true, Ordering::Relaxed);
-                self.run(case, wish)
+        let data_dirs = self.needs_mounts.load(Ordering::Relaxed).then(|| self.output_dir.join("folders"));
+        let request = ChildRequest { seed, explicit: explicit.map(Scenario::to_toml), capture, data_dirs };
+        match self.run_in_child(&request) {
+            Err(error) if error == data_dir::NEEDS_PROCESS_ISOLATION && request.data_dirs.is_none() => {
+                check_can_mount()
+                    .map_err(|error| format!("host.data_dir() needs to mount a file system, but {error}"))?;
+                self.needs_mounts.store(true, Ordering::Relaxed);
+                self.run(input, capture)
             }
-            ran => ran,
+            result => result,
         }
     }
 
-    /// If this process is a child, makes the run it was started for.
+    /// If this is a child process, executes the requested run and returns `true`.
     pub(crate) fn run_as_child(self: &Arc<Self>) -> bool {
-        let Some(path) = std::env::var_os(CHILD).map(PathBuf::from) else { return false };
+        let Some(path) = std::env::var_os(CHILD_VAR).map(PathBuf::from) else { return false };
         let request = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok());
-        let Request { seed, explicit, wish, folders } = request.expect("the parent wrote a request");
-        if wish.echo {
-            echo::turn_on();
+        let ChildRequest { seed, explicit, capture, data_dirs } =
+            request.expect("the parent should have written a valid request");
+        if capture.echo {
+            output_tags::enable();
         }
-        let explicit = explicit.map(|text| Scenario::parse("the recorded run", &text).map_err(|error| error.plain()));
-        let ran = explicit.transpose().and_then(|explicit| self.on_thread(seed, explicit, wish, folders));
-        echo::turn_off();
-        let json = serde_json::to_vec(&ran).expect("a result is plain data");
-        std::fs::write(path.with_extension(REPLY), json).expect("the directory of the request is writable");
+        let explicit =
+            explicit.map(|text| Scenario::parse("the recorded run", &text).map_err(|error| error.to_plain_text()));
+        let result = explicit.transpose().and_then(|explicit| self.run_on_thread(seed, explicit, capture, data_dirs));
+        output_tags::disable();
+        let json = serde_json::to_vec(&result).expect("a run result should serialize to JSON");
+        std::fs::write(path.with_extension(REPLY_EXTENSION), json).expect("the request directory should be writable");
         true
     }
 
-    fn on_thread(
+    fn run_on_thread(
         self: &Arc<Self>,
         seed: u64,
         explicit: Option<Scenario>,
-        wish: Wish,
-        folders: Option<PathBuf>,
-    ) -> Result<Ran, String> {
-        // The hundreds of runs during shrinking need no page; a file that the user named is not shrunk.
-        let is_shown = std::env::var(HTML).is_ok_and(|wish| wish != "0")
-            && (explicit.is_none() || std::env::var_os(REPLAY).is_some());
-        let (runner, (done, result)) = (Arc::clone(self), std::sync::mpsc::channel());
-        let watched = Arc::<Pulse>::default();
-        let pulse = watched.clone();
+        capture: CaptureOptions,
+        data_dirs: Option<PathBuf>,
+    ) -> Result<RunResult, String> {
+        // Skip the HTML report for shrink candidates. A file named by the user is never a shrink candidate.
+        let writes_html = std::env::var(HTML_VAR).is_ok_and(|value| value != "0")
+            && (explicit.is_none() || std::env::var_os(REPLAY_VAR).is_some());
+        let (runner, (sender, receiver)) = (Arc::clone(self), std::sync::mpsc::channel());
+        let watched_progress = Arc::<StepCounter>::default();
+        let progress = watched_progress.clone();
         let job = move || {
-            let _logs = wish.echo.then(prints::log);
-            let _machine = machine::simulate(seed);
-            folder::begin(folders);
-            pulse.watch();
+            let _logs = capture.echo.then(node_output::install_subscriber);
+            let _machine = interpose::simulate(seed);
+            data_dir::init_run(data_dirs);
+            progress.install();
             let run = || {
                 let scenario = explicit.as_ref().unwrap_or(&runner.scenario);
-                let Fresh { subject, attempts, play } = (runner.make)(scenario, seed)?;
-                let options = Options { budget: runner.settings.budget };
-                let run = match play {
-                    Some(play) => play(scenario, &subject, seed, &options),
-                    None => run_subject(scenario, &subject, seed, &options),
+                let TestInstance { subject, attempts, driver } = (runner.factory)(scenario, seed)?;
+                let options = RunOptions { budget: runner.settings.budget };
+                let run = match driver {
+                    Some(driver) => driver(scenario, &subject, seed, &options),
+                    None => run_target(scenario, &subject, seed, &options),
                 };
                 run.map(|run| (run, attempts))
             };
-            // Panics are a result, and there are hundreds while one is shrunk: they are kept off the screen.
-            let ran = match panics::catch(run) {
+            // Capture panics silently. They are reported as results, and shrinking can cause hundreds.
+            let run_result = match panics::catch(run) {
                 Ok(Ok((run, attempts))) => {
-                    let page = (is_shown && run.outcome.verdict == Verdict::Violation).then(|| runner.show(&run));
-                    Ok(Ran { page: page.flatten(), ..Ran::of(run, &attempts, wish) })
+                    let page = (writes_html && run.outcome.verdict == Verdict::Violation)
+                        .then(|| runner.write_html_report(&run));
+                    Ok(RunResult { html_report: page.flatten(), ..RunResult::from_run(run, &attempts, capture) })
                 }
-                // The service causes a node's process to end or fail; all other errors are the test's.
+                // A node process that exits or fails is a failure of the service. Any other error is a problem with the
+                // test.
                 Ok(Err(RunError::Simulation(error @ SimulationError::Host(_)))) => {
-                    Ok(Ran::broken(PANIC, error.to_string()))
+                    Ok(RunResult::aborted(PANIC_CHECK, error.to_string()))
                 }
                 Ok(Err(error)) => Err(error.to_string()),
-                Err(panic) => Ok(Ran::broken(PANIC, format!("a node panicked at {panic}"))),
+                Err(panic) => Ok(RunResult::aborted(PANIC_CHECK, format!("a node panicked at {panic}"))),
             };
-            // The receiver is gone if the run was given up.
-            let _ = done.send(folder::found().missing.map_or(ran, Err));
+            // The receiver is gone if the watchdog has abandoned the run.
+            let _ = sender.send(data_dir::diagnostics().unavailable_reason.map_or(run_result, Err));
         };
         std::thread::Builder::new().name("schism run".into()).spawn(job).map_err(|error| error.to_string())?;
-        awaited(&result, &watched, PAUSE).unwrap_or_else(|| {
-            let why = format!(
-                "a node, or code of the test, did not return from one step of the simulation within {} s: a loop without an \
-                 await, or a lock that nobody lets go",
-                (PAUSE * LOOKS).as_secs()
+        wait_with_watchdog(&receiver, &watched_progress, WATCHDOG_INTERVAL).unwrap_or_else(|| {
+            let message = format!(
+                "a node or the test function blocked the simulation for {} s; look for a loop without an await, \
+                 or a lock that is never released",
+                (WATCHDOG_INTERVAL * MAX_STALLED_POLLS).as_secs()
             );
-            Ok(Ran::broken(HANG, why))
+            Ok(RunResult::aborted(HANG_CHECK, message))
         })
     }
 
-    /// Writes the page of a run; none if it cannot be written.
-    fn show(&self, run: &Run) -> Option<PathBuf> {
-        let path = self.folder.join(format!("{}-{}.html", self.settings.place.function, run.outcome.seed));
-        let again = rerun::command(&self.settings, SEED, &run.outcome.seed.to_string());
-        let page = page(std::slice::from_ref(run), None, &again);
-        recording::save_page(&page, &path).is_ok().then_some(path)
+    /// Writes the HTML report for a run. Returns its path, or `None` if writing failed.
+    fn write_html_report(&self, run: &CompletedRun) -> Option<PathBuf> {
+        let path = self.output_dir.join(format!("{}-{}.html", self.settings.location.function, run.outcome.seed));
+        let command = repro_command::repro_command(&self.settings, SEED_ENV_VAR, &run.outcome.seed.to_string());
+        let page = render_html_report(std::slice::from_ref(run), None, &command);
+        recording::save_html(&page, &path).is_ok().then_some(path)
     }
 
-    /// Makes a run in a fresh process, which finds out by itself whether its nodes hang.
-    fn in_child(&self, request: &Request) -> Result<Ran, String> {
+    /// Executes a run in a new process, which has its own hang watchdog.
+    fn run_in_child(&self, request: &ChildRequest) -> Result<RunResult, String> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        // The name has a constant length, because a program's first addresses depend on the length of its environment.
+        // Use a fixed-length name, because a program's initial addresses depend on the size of its environment.
         let name = format!("{:010}-{:010}.json", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let path = self.folder.join("children").join(name);
+        let path = self.output_dir.join("children").join(name);
         let json = serde_json::to_vec(request).map_err(|error| error.to_string())?;
-        let written = std::fs::create_dir_all(self.folder.join("children")).and_then(|()| std::fs::write(&path, json));
+        let written =
+            std::fs::create_dir_all(self.output_dir.join("children")).and_then(|()| std::fs::write(&path, json));
         written.map_err(|error| format!("{}: {error}", path.display()))?;
-        let ran = self.run_child(request, &path);
-        for path in [path.with_extension(REPLY), path] {
-            // A child that died wrote no reply.
+        let result = self.spawn_and_wait(request, &path);
+        for path in [path.with_extension(REPLY_EXTENSION), path] {
+            // The reply is missing if the child crashed.
             let _ = std::fs::remove_file(path);
         }
-        ran
+        result
     }
 
-    fn run_child(&self, request: &Request, path: &Path) -> Result<Ran, String> {
+    fn spawn_and_wait(&self, request: &ChildRequest, path: &Path) -> Result<RunResult, String> {
         let program = std::env::current_exe().map_err(|error| error.to_string())?;
-        let mut command = if request.folders.is_some() { mounting(&program) } else { Command::new(program) };
-        command.arg(self.settings.name_in_binary()).args(["--exact", "--nocapture", "--include-ignored"]);
-        let (is_shown, stderr) = (request.wish.echo, Arc::new(Mutex::new(String::new())));
-        command.env(CHILD, path).stdin(Stdio::null()).stdout(if is_shown { Stdio::piped() } else { Stdio::null() });
-        machine::fix_addresses();
-        let shown = is_shown.then(|| stderr.clone());
-        let on_stderr = move |line: &str| shown.iter().for_each(|text| lock(text).push_str(line));
-        let mut worker = Worker::spawn_with_streams(&mut command, on_stderr).map_err(|error| error.to_string())?;
-        let reply = path.with_extension(REPLY);
+        let mut command =
+            if request.data_dirs.is_some() { mount_namespace_command(&program) } else { Command::new(program) };
+        command.arg(self.settings.libtest_name()).args(["--exact", "--nocapture", "--include-ignored"]);
+        let (echoes, stderr) = (request.capture.echo, Arc::new(Mutex::new(String::new())));
+        command.env(CHILD_VAR, path).stdin(Stdio::null()).stdout(if echoes { Stdio::piped() } else { Stdio::null() });
+        interpose::disable_aslr();
+        let captured = echoes.then(|| stderr.clone());
+        let on_stderr = move |line: &str| captured.iter().for_each(|text| lock(text).push_str(line));
+        let mut worker =
+            WorkerProcess::spawn_with_streams(&mut command, on_stderr).map_err(|error| error.to_string())?;
+        let reply = path.with_extension(REPLY_EXTENSION);
         let stdout = worker.wait(|| reply.exists());
         let (status, tail) = worker.kill();
-        prints::show(&stdout, &lock(&stderr));
+        node_output::print_tagged(&stdout, &lock(&stderr));
         match std::fs::read(reply) {
             Ok(json) => {
-                serde_json::from_slice(&json).map_err(|error| format!("a child's answer is broken: {error}"))?
+                serde_json::from_slice(&json).map_err(|error| format!("invalid reply from child process: {error}"))?
             }
-            Err(_) => Ok(Ran::broken(PANIC, format!("the process of the run died ({status}): {tail}"))),
+            Err(_) => Ok(RunResult::aborted(PANIC_CHECK, format!("the simulation process crashed ({status}): {tail}"))),
         }
     }
 }
 
-/// Waits for a run to end; `None` if its nodes hang. What counts is how often somebody looked, not the time: neither a slow machine
-/// nor one that was asleep makes a node hang, and no check of the run does.
-fn awaited<T>(result: &Receiver<T>, pulse: &Pulse, pause: Duration) -> Option<T> {
-    let (mut last, mut looks) = (None, 0);
-    while looks < LOOKS {
-        match result.recv_timeout(pause) {
+/// Waits for a run to complete. Returns `None` if its nodes hang.
+///
+/// The watchdog counts polls at the same step instead of measuring elapsed time, so a slow or suspended machine or a
+/// long check is not mistaken for a hang.
+fn wait_with_watchdog<T>(receiver: &Receiver<T>, progress: &StepCounter, interval: Duration) -> Option<T> {
+    let (mut last, mut stalled_polls) = (None, 0);
+    while stalled_polls < MAX_STALLED_POLLS {
+        match receiver.recv_timeout(interval) {
             Ok(ran) => return Some(ran),
             Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => {}
         }
-        let step = pulse.step();
-        looks = if step.is_some() && step == last { looks + 1 } else { 0 };
+        let step = progress.step();
+        stalled_polls = if step.is_some() && step == last { stalled_polls + 1 } else { 0 };
         last = step;
     }
     None
 }
 
-/// The oracle that the shrinker calls.
-pub(super) struct Candidates<'a> {
+/// The shrink oracle, which runs candidates with the test's runner.
+pub(super) struct HarnessOracle<'a> {
     pub runner: Arc<Runner>,
-    pub progress: &'a Progress,
+    pub progress: &'a ProgressLine,
 }
 
-impl Oracle for Candidates<'_> {
-    fn run(&self, candidate: &Scenario) -> Trial {
-        self.progress.shrinks(&self.runner.settings.name_in_binary());
-        let ran = self
+impl ShrinkOracle for HarnessOracle<'_> {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        self.progress.record_shrink_run(&self.runner.settings.libtest_name());
+        let result = self
             .runner
-            .run(Case::Explicit(candidate), Wish::default())
-            .unwrap_or_else(|error| Ran::broken("error", error));
-        let verdict = match (ran.failed.is_empty(), ran.reasons.is_empty()) {
-            (false, _) => names(&ran.failed),
+            .run(RunInput::Explicit(candidate), CaptureOptions::default())
+            .unwrap_or_else(|error| RunResult::aborted("error", error));
+        let verdict = match (result.failed.is_empty(), result.reasons.is_empty()) {
+            (false, _) => join_check_names(&result.failed),
             (true, true) => "passes".into(),
-            (true, false) => "passes, but proves nothing".into(),
+            (true, false) => "inconclusive".into(),
         };
-        Trial {
-            failed: ran.failed,
+        TrialResult {
+            failed: result.failed,
             verdict,
-            at_ns: ran.at_ns,
-            // A run that broke off has no length of its own.
-            simulated_ms: if ran.simulated_ms > 0 { ran.simulated_ms } else { candidate.timing.duration_ms },
-            explicit: ran.explicit.and_then(|text| Scenario::parse("explicit", &text).ok()),
+            at_ns: result.at_ns,
+            // An aborted run has no simulated duration.
+            simulated_ms: if result.simulated_ms > 0 { result.simulated_ms } else { candidate.timing.duration_ms },
+            explicit: result.explicit.and_then(|text| Scenario::parse("explicit", &text).ok()),
         }
     }
 }
@@ -338,26 +348,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_nodes_hang() {
-        let (pause, pulse) = (Duration::from_micros(10), Pulse::default());
-        let (done, result) = std::sync::mpsc::channel();
+    fn watchdog_fires_only_when_a_step_is_stuck() {
+        let (pause, pulse) = (Duration::from_micros(10), StepCounter::default());
+        let (sender, receiver) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
-            // A check takes as long as it takes: no host runs any more.
+            // A slow check is not a hang, because no host is running.
             scope.spawn(|| {
                 std::thread::sleep(Duration::from_millis(500));
-                done.send(7).unwrap();
+                sender.send(7).unwrap();
             });
-            assert_eq!(awaited(&result, &pulse, pause), Some(7));
-            // A node that goes on does not hang, however slowly.
+            assert_eq!(wait_with_watchdog(&receiver, &pulse, pause), Some(7));
+            // A node that makes progress is not hung, however slow it is.
             scope.spawn(|| {
                 for _ in 0..50 {
                     pulse.begin_step();
                     std::thread::sleep(Duration::from_millis(5));
                 }
-                done.send(8).unwrap();
+                sender.send(8).unwrap();
             });
-            assert_eq!(awaited(&result, &pulse, Duration::from_millis(1)), Some(8));
+            assert_eq!(wait_with_watchdog(&receiver, &pulse, Duration::from_millis(1)), Some(8));
         });
-        assert_eq!(awaited(&result, &pulse, pause), None, "it is at the same step for ever");
+        assert_eq!(wait_with_watchdog(&receiver, &pulse, pause), None, "a stuck step should be reported as a hang");
     }
 }

@@ -1,8 +1,8 @@
-//! What a test is told about a service from elsewhere: its nodes, its clients, and what its answers mean.
+//! The traits that describe a user's service to the harness: its nodes, its client, and its model.
 
 use crate::check::linearizability::model::Model;
 use crate::host::Host;
-use crate::kv::{self, Response, Tag};
+use crate::kv::{self, RequestId, Response};
 use serde::Serialize;
 use std::fmt::Debug;
 use std::future::Future;
@@ -10,120 +10,131 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A service to be tested: what each node runs, and how a client calls it.
+/// A service under test, defined by the code that each node runs and the way a client calls it.
 ///
-/// Each run has one value of it. Its contents outlive the processes of its nodes, so a node keeps here what its disk
-/// would hold. Everything else dies with the process.
+/// Each run creates one instance. The instance outlives node processes, so a node can store its durable state in it.
+/// All other state is lost in a crash.
 pub trait Service: 'static {
-    /// What the service is for its clients.
-    type Object: Object;
+    /// The sequential model that the service should implement.
+    type Model: WorkloadModel;
 
-    /// What the service is for its clients.
-    fn object(&self) -> Self::Object;
+    /// Returns the model against which the history is checked.
+    fn model(&self) -> Self::Model;
 
-    /// The process of one node, from its start until it is killed; called again at each restart. The node
-    /// listens and connects through `host`, and starts tasks with [`Host::spawn`].
-    fn node(self: Arc<Self>, host: Host) -> impl Future<Output = ()> + 'static;
+    /// Runs one node until it crashes. Called again after each restart.
+    ///
+    /// The node must listen and connect through `host`, and should start tasks with [`Host::spawn`].
+    fn run_node(self: Arc<Self>, host: Host) -> impl Future<Output = ()> + 'static;
 
-    /// One attempt of an operation, as the service's client library would make it, on the client's host. It is
-    /// dropped after [`Call::timeout`], and its outcome is then unknown. After [`Answer::Refused`] the client tries
-    /// again; after [`Answer::Unknown`] only if [`Service::is_idempotent`] says that it may.
+    /// Makes one attempt at an operation from the `client` host, as the service's client library would.
+    ///
+    /// The future is dropped after [`CallRequest::timeout`], in which case the outcome is unknown. The client retries
+    /// after [`CallResult::Refused`]. It retries after [`CallResult::Unknown`] only if [`Service::is_idempotent`]
+    /// returns `true`.
     fn call(
         &self,
         client: &Host,
-        call: Call<'_, <Self::Object as Model>::Op>,
-    ) -> impl Future<Output = Answer<<Self::Object as Model>::Ret>>;
+        call: CallRequest<'_, <Self::Model as Model>::Op>,
+    ) -> impl Future<Output = CallResult<<Self::Model as Model>::Ret>>;
 
-    /// Whether a client may send `op` again, as the same operation, after an attempt whose outcome is unknown. It may
-    /// if the service recognises the operation by [`Call::tag`] and does not do it twice, or if doing it twice is as
-    /// good as once. By default the first [`Answer::Unknown`] is final: a client that repeats an operation that must
-    /// not be repeated makes a correct service look wrong.
-    fn is_idempotent(&self, _op: &<Self::Object as Model>::Op) -> bool {
+    /// Returns `true` if a client may retry `op` after an attempt with an unknown outcome.
+    ///
+    /// This is safe if the service deduplicates requests by [`CallRequest::request_id`], or if executing the operation
+    /// twice has the same effect as executing it once. The default is `false`, because unsafe retries make a correct
+    /// service appear faulty.
+    fn is_idempotent(&self, _op: &<Self::Model as Model>::Op) -> bool {
         false
     }
 }
 
-/// A sequential object, and how the operations of a scenario's script translate to it.
+/// A sequential model, together with a mapping from scripted operations to its operations.
 ///
-/// [`models`](super::models) has ready-made ones.
-pub trait Object: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'static {
-    /// What a scripted operation asks of this object. A script knows get, put, delete and cas, on keys, with
-    /// values that are unique in the run: a queue may read `put k1=7` as "enqueue 7 in queue 1". Must be a pure
-    /// function. Every run also ends with gets: one of each client, and one of every key at every node.
-    fn operation(&self, op: &kv::Op) -> Self::Op;
+/// See [`models`](super::models) for built-in implementations.
+pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'static {
+    /// Maps a scripted operation to an operation of this model. Must be a pure function.
+    ///
+    /// A script consists of get, put, delete and CAS operations with unique values. For example, a queue could
+    /// interpret `put k1=7` as "enqueue 7 in queue 1". Every run also ends with gets: one per client, and one per key
+    /// and node.
+    fn map_operation(&self, op: &kv::Op) -> Self::Op;
 
-    /// The same, for a client that may use an earlier answer: `last` is the client's last answer to an operation on
-    /// the same scripted key, and `None` before the first. A client that holds a lock under a token releases it with
-    /// that token; one that writes only over the version it has read sends that version. Called once for each
-    /// operation, before its first attempt; the default is [`Object::operation`].
-    fn operation_after(&self, op: &kv::Op, _last: Option<&Self::Ret>) -> Self::Op {
-        self.operation(op)
+    /// Like [`WorkloadModel::map_operation`], but with access to the client's previous response.
+    ///
+    /// `last` is the client's most recent response for the same scripted key, if any. Use it, for example, to release a
+    /// lock with its token or to send the version that was last read. Called once per operation, before the first
+    /// attempt. The default implementation ignores `last`.
+    fn map_operation_after(&self, op: &kv::Op, _last: Option<&Self::Ret>) -> Self::Op {
+        self.map_operation(op)
     }
 
-    /// The answer in the store's words, if it has any: a script's cas expects the last value its client saw.
-    fn outcome(&self, _ret: &Self::Ret) -> Response {
+    /// Converts a response to its key-value equivalent, if there is one. A scripted CAS expects the last value that its
+    /// client observed.
+    fn to_kv_response(&self, _ret: &Self::Ret) -> Response {
         Response::Done
     }
 
-    /// Whether this is the key-value store itself, for which there are faster and more precise checks.
-    const IS_STORE: bool = false;
+    /// Whether this is the key-value model, for which faster and more precise checks exist.
+    const IS_KEY_VALUE: bool = false;
 }
 
-/// One attempt of an operation.
+/// The parameters of one attempt at an operation.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub struct Call<'a, Op> {
-    /// The name of the node to ask, as [`Host::connect`] takes it.
+pub struct CallRequest<'a, Op> {
+    /// The name of the target node, as accepted by [`Host::connect`].
     pub node: &'a str,
-    /// What to ask for.
+    /// The operation to perform.
     pub op: &'a Op,
-    /// The operation's identity, the same in every attempt: an idempotency key.
-    pub tag: Tag,
-    /// How long the client waits.
+    /// The idempotency key, which is the same for all attempts of an operation.
+    pub request_id: RequestId,
+    /// The timeout for this attempt.
     pub timeout: Duration,
 }
 
-/// How an attempt ended. The difference between the last two is what most client libraries get wrong.
+/// The result of one attempt at an operation.
+///
+/// Return `Refused` only if the operation definitely had no effect. Client libraries often confuse this with `Unknown`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer<Ret> {
-    /// It took effect, and returned this.
+pub enum CallResult<Ret> {
+    /// The operation took effect and returned this value (Jepsen's `ok`).
     Ok(Ret),
-    /// It has not taken effect and will not (Jepsen's `fail`): the client may try elsewhere.
+    /// The operation did not and will not take effect (Jepsen's `fail`). The client may retry at another node.
     Refused {
         /// The node to try instead, if known.
-        instead: Option<String>,
+        leader_hint: Option<String>,
     },
-    /// It may have taken effect, or may yet (Jepsen's `info`).
+    /// The operation may have taken effect, or may do so later (Jepsen's `info`).
     Unknown,
 }
 
-impl<Ret> Answer<Ret> {
-    /// An attempt that was refused without a hint.
-    pub fn refused() -> Answer<Ret> {
-        Answer::Refused { instead: None }
+impl<Ret> CallResult<Ret> {
+    /// Creates a refusal without a leader hint.
+    pub fn refused() -> CallResult<Ret> {
+        CallResult::Refused { leader_hint: None }
     }
 }
 
-/// Why an operation has no answer.
+/// The error returned when a call is refused or its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unanswered {
-    /// It has not taken effect and will not.
-    #[error("refused{}", .instead.as_ref().map_or(String::new(), |node| format!(", ask {node}")))]
+pub enum ClientError {
+    /// The operation did not and will not take effect.
+    #[error("request refused{}", .leader_hint.as_ref().map_or(String::new(), |node| format!(" (try {node})")))]
     Refused {
-        /// The node to ask instead, if known.
-        instead: Option<String>,
+        /// The node to try instead, if known.
+        leader_hint: Option<String>,
     },
-    /// It may have taken effect, or may yet.
-    #[error("no answer, or one that leaves open whether it took effect")]
+    /// The operation may have taken effect, or may do so later.
+    #[error("the outcome of the request is unknown")]
     Unknown,
 }
 
-/// A connection that was refused never carried the request; after any other error it may have arrived.
-impl<Ret> From<io::Error> for Answer<Ret> {
-    fn from(error: io::Error) -> Answer<Ret> {
+/// A refused connection or an unknown host means that the request was never sent. After any other error, it may have
+/// arrived.
+impl<Ret> From<io::Error> for CallResult<Ret> {
+    fn from(error: io::Error) -> CallResult<Ret> {
         match error.kind() {
-            io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => Answer::refused(),
-            _ => Answer::Unknown,
+            io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => CallResult::refused(),
+            _ => CallResult::Unknown,
         }
     }
 }

@@ -1,73 +1,73 @@
 //! The settings of a test: its location, the arguments of its attribute, and the environment variables that it reads.
 
-use crate::check::linearizability::Budget;
-use crate::run::vacuity::tally::Inconclusive;
+use crate::check::linearizability::SearchBudget;
+use crate::run::vacuity::tally::InconclusivePolicy;
 
-/// Names a file to run instead of seeds.
-pub(super) const REPLAY: &str = "SCHISM_REPLAY";
-/// Whether a failing run is shown as a page.
-pub(super) const HTML: &str = "SCHISM_HTML";
-/// Whether a failing run is kept among the regressions.
-pub(super) const SAVE: &str = "SCHISM_SAVE";
-/// How many runs are made at once.
-pub(super) const JOBS: &str = "SCHISM_JOBS";
-/// What shrinking may spend, in simulated seconds; 0 turns it off.
-pub(super) const SHRINK: &str = "SCHISM_SHRINK";
+/// Names a file to replay instead of running seeds.
+pub(super) const REPLAY_VAR: &str = "SCHISM_REPLAY";
+/// Enables the HTML report for a failing run.
+pub(super) const HTML_VAR: &str = "SCHISM_HTML";
+/// Saves a failing run as a regression.
+pub(super) const SAVE_VAR: &str = "SCHISM_SAVE";
+/// Sets the number of concurrent runs.
+pub(super) const JOBS_VAR: &str = "SCHISM_JOBS";
+/// Sets the shrink budget in simulated seconds. 0 disables shrinking.
+pub(super) const SHRINK_VAR: &str = "SCHISM_SHRINK";
 
-/// Where a test stands: what `#[schism::test]` knows about the function.
+/// The source location of a test function, as captured by `#[run_grader::test]`.
 #[derive(Debug, Clone)]
-pub struct Place {
-    /// The module of the test function, its crate first: `module_path!()`.
+pub struct TestLocation {
+    /// The module path, including the crate name (`module_path!()`).
     pub module: &'static str,
-    /// The test function.
+    /// The name of the test function.
     pub function: &'static str,
-    /// The package: `CARGO_PKG_NAME`.
+    /// The package name (`CARGO_PKG_NAME`).
     pub package: &'static str,
-    /// The package's folder: `CARGO_MANIFEST_DIR`.
-    pub folder: &'static str,
-    /// The source file: `file!()`.
+    /// The package root (`CARGO_MANIFEST_DIR`).
+    pub manifest_dir: &'static str,
+    /// The source file (`file!()`).
     pub file: &'static str,
 }
 
-/// How runs are kept apart.
+/// The mechanism that isolates the runs of a test from each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Isolation {
-    /// A process for each run: for code that calls `tokio::spawn`, or keeps anything in statics.
+    /// Each run has its own process. Required for code that calls `tokio::spawn` or keeps state in statics.
     #[default]
     Process,
-    /// All runs in the test's process, each on a thread: for code that starts its tasks with `Host::spawn` only.
+    /// Each run has its own thread in the test process. Requires all tasks to be started with `Host::spawn`.
     Thread,
 }
 
-/// All that the attribute says.
+/// The settings specified by the test attribute.
 #[derive(Debug, Clone)]
-pub(super) struct Settings {
-    pub place: Place,
-    /// The name of a scenario that this crate carries, or a file in the package; empty: [`Settings::nodes`] at one site.
+pub(super) struct TestSettings {
+    pub location: TestLocation,
+    /// The name of a built-in scenario, or a path relative to the package root. If empty, the test uses a single site.
     pub scenario: &'static str,
-    /// How many nodes there are without a scenario.
+    /// The number of nodes if there is no scenario.
     pub nodes: u16,
-    /// Whether the test's own code does what happens in a run.
-    pub is_code: bool,
-    /// How many seeds are tried, unless the environment says otherwise.
+    /// Whether the test function drives the run itself.
+    pub is_scripted: bool,
+    /// The number of seeds to run, unless overridden by the environment.
     pub seeds: u64,
     pub isolation: Isolation,
-    pub inconclusive: Inconclusive,
-    /// What judging one key of a run may cost.
-    pub budget: Budget,
-    /// Fields in place of the scenario's nemesis, as TOML within braces; may be empty.
+    pub inconclusive: InconclusivePolicy,
+    /// The budget for checking one key in one run.
+    pub budget: SearchBudget,
+    /// Overrides for the scenario's nemesis, as the contents of an inline TOML table. May be empty.
     pub nemesis: &'static str,
 }
 
-impl Settings {
-    /// The test's name, as regressions carry it.
+impl TestSettings {
+    /// Returns the fully qualified test name, as stored in regression files.
     pub(crate) fn name(&self) -> String {
-        format!("{}::{}", self.place.module, self.place.function)
+        format!("{}::{}", self.location.module, self.location.function)
     }
 
-    /// The test's name as libtest knows it: without the crate.
-    pub(crate) fn name_in_binary(&self) -> String {
-        self.name().split_once("::").expect("a path begins with its crate").1.to_owned()
+    /// Returns the test name as used by libtest, without the crate name.
+    pub(crate) fn libtest_name(&self) -> String {
+        self.name().split_once("::").expect("a module path should start with the crate name").1.to_owned()
     }
 }

@@ -3,4 +3,4 @@
 pub mod store;
 
 pub use schism_trace::kv::*;
-pub use store::{Applied, Store};
+pub use store::{ApplyResult, KvStore};

@@ -1,10 +1,10 @@
-//! Runs as files: recordings, JSON lines and the HTML page.
+//! Output formats for runs: recordings, JSON Lines and HTML reports.
 
+pub mod atomic_file;
 pub mod evidence;
-pub mod file;
-pub mod json;
-pub mod lives;
-pub mod page;
-pub mod recording;
 #[cfg(test)]
-pub(crate) mod sample;
+pub(crate) mod fixtures;
+pub mod html;
+pub mod json_lines;
+pub mod recording;
+pub mod span_table;

@@ -1,15 +1,15 @@
-//! Runs written to files, to be replayed.
+//! Saving and loading recorded runs.
 //!
-//! The scenario file in explicit form is the recording: schedule, script, message faults, verdict, digest. The trace
-//! (`.trace`) is beside it and only serves to name the first event that differs; it may be missing. A trace
-//! file is a magic line, then, compressed (zlib) and in postcard encoding, the build that wrote it, the host
-//! names, the number of nodes and the events.
+//! A recording is a scenario file in explicit form, with the schedule, script, message faults, verdict and digest. An
+//! optional `.trace` file next to it is used only to locate the first event that differs in a replay. A trace file
+//! consists of a magic line followed by zlib-compressed postcard data: the build ID, the host names, the number of
+//! nodes and the events.
 
-use super::file::write_whole;
+use super::atomic_file::write_atomic;
 use crate::rng;
-use crate::run::Run;
+use crate::run::CompletedRun;
 use crate::scenario::Scenario;
-use crate::trace::{Event, MOST_EVENTS, Trace};
+use crate::trace::{Event, MAX_EVENTS, Trace};
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
@@ -22,146 +22,155 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8] = b"schism-trace 3\n";
-/// More than any run has, with what is recorded after its last step.
-const MOST_RECORDED: usize = MOST_EVENTS + MOST_EVENTS / 4;
-/// More than any run has, the world included.
-const MOST_HOSTS: usize = 1_000;
-/// Bytes of all texts in a trace.
-const TEXT_BYTES: usize = 1 << 20;
+/// The maximum number of events in a trace file, allowing for those recorded after the last step.
+const MAX_RECORDED_EVENTS: usize = MAX_EVENTS + MAX_EVENTS / 4;
+/// The maximum number of hosts in a trace file.
+const MAX_HOSTS: usize = 1_000;
+/// The maximum total size of the strings in a trace file.
+const MAX_STRING_BYTES: usize = 1 << 20;
 
 /// A recorded trace, and the build that recorded it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordedTrace {
-    /// Identifies the executable that made the run: equal builds must give equal runs.
+    /// The ID of the executable that produced the run. The same build must produce identical runs.
     pub build: String,
     /// The events.
     pub trace: Trace,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Encoded {
+struct EncodedTrace {
     build: String,
-    #[serde(deserialize_with = "at_most::<_, _, MOST_HOSTS>")]
+    #[serde(deserialize_with = "deserialize_bounded::<_, _, MAX_HOSTS>")]
     names: Vec<String>,
     nodes: u32,
-    #[serde(deserialize_with = "at_most::<_, _, MOST_RECORDED>")]
+    #[serde(deserialize_with = "deserialize_bounded::<_, _, MAX_RECORDED_EVENTS>")]
     events: Vec<Event>,
 }
 
-/// The file name of a recorded run, without a folder: `split-brain-raft-17-8c1f03ab.toml`; `what` says more of it, as in
+/// Returns the file name for a recording, such as `split-brain-raft-17-8c1f03ab.toml`. `suffix` follows the seed, as in
 /// `split-brain-raft-17-shrunk-5e20c9d7.toml`.
-pub fn file_name(recorded: &Scenario, what: &str) -> String {
+pub fn file_name(recorded: &Scenario, suffix: &str) -> String {
     let (system, seed) = recorded.explicit.as_ref().map_or(("", 0), |explicit| (&explicit.system, explicit.seed));
-    named((&recorded.name, system, seed), what, &recorded.to_toml())
+    file_name_from_parts((&recorded.name, system, seed), suffix, &recorded.to_toml())
 }
 
-/// The same, of a run of this scenario, system and seed, given its text. Systems that are programs have names that no file can
-/// have: what is no letter or digit becomes a hyphen.
-pub fn named((scenario, system, seed): (&str, &str, u64), what: &str, text: &str) -> String {
+/// Like [`file_name`], but takes the scenario name, system, seed and file contents directly.
+///
+/// Characters other than ASCII letters, digits and underscores in the system name are replaced by hyphens, because the
+/// name may be a command line.
+pub fn file_name_from_parts((scenario, system, seed): (&str, &str, u64), suffix: &str, text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let parts: Vec<&str> = system.split(|c| !is_plain(c)).filter(|part| !part.is_empty()).collect();
     let system: String = parts.join("-").chars().take(80).collect();
-    with_digest(&format!("{scenario}-{system}-{seed}{what}"), text)
+    file_name_with_hash(&format!("{scenario}-{system}-{seed}{suffix}"), text)
 }
 
-/// The name of a file with this text: two that differ never replace each other, and the same one is written once.
-pub(crate) fn with_digest(stem: &str, text: &str) -> String {
+/// Returns a file name that ends in a hash of `text`, so that different recordings do not overwrite each other.
+pub(crate) fn file_name_with_hash(stem: &str, text: &str) -> String {
     format!("{stem}-{:08x}.toml", rng::hash_bytes(0, text.as_bytes()) >> 32)
 }
 
-/// Writes a run in explicit form to `path`, creating its folder.
+/// Writes `run` in explicit form to `path`, creating parent directories.
 ///
 /// # Errors
-/// When the file system refuses.
-pub fn save(run: &Run, path: &Path) -> io::Result<()> {
-    save_scenario(&run.recording(), path)
+/// Returns an error if the file cannot be written.
+pub fn save_run(run: &CompletedRun, path: &Path) -> io::Result<()> {
+    save_scenario(&run.to_recording(), path)
 }
 
-/// Writes a scenario to `path`, creating its folder.
+/// Writes `scenario` to `path`, creating parent directories.
 ///
 /// # Errors
-/// When the file system refuses.
+/// Returns an error if the file cannot be written.
 pub fn save_scenario(scenario: &Scenario, path: &Path) -> io::Result<()> {
-    write_whole(path, scenario.to_toml())
+    write_atomic(path, scenario.to_toml())
 }
 
-/// Writes a page (see [`page`](super::page)) to `path`, creating its folder.
+/// Writes an HTML report to `path`, creating parent directories.
 ///
 /// # Errors
-/// When the file system refuses.
-pub fn save_page(page: &str, path: &Path) -> io::Result<()> {
-    write_whole(path, page)
+/// Returns an error if the file cannot be written.
+pub fn save_html(html: &str, path: &Path) -> io::Result<()> {
+    write_atomic(path, html)
 }
 
-/// The trace file that belongs to a recorded run.
+/// Returns the path of the trace file for the recording at `path`.
 pub fn trace_path(path: &Path) -> PathBuf {
     path.with_extension("trace")
 }
 
-/// Writes a trace.
+/// Writes a trace file.
 ///
 /// # Errors
-/// When the file system refuses.
+/// Returns an error if the file cannot be written.
 pub fn save_trace(trace: &Trace, build: &str, path: &Path) -> io::Result<()> {
-    write_whole(path, encode(trace, build))
+    write_atomic(path, encode_trace(trace, build))
 }
 
-/// Reads a trace.
+/// Reads a trace file.
 ///
 /// # Errors
-/// When the file cannot be read, or is no trace of this version.
+/// Returns an error if the file cannot be read or is not a valid trace in the current format.
 pub fn load_trace(path: &Path) -> io::Result<RecordedTrace> {
-    let why = "not a trace file of this version of schism, or longer than one may be";
-    let invalid = |why| io::Error::new(io::ErrorKind::InvalidData, why);
+    let message = "not a trace file of this version of schism, or too large";
+    let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
     if !std::fs::metadata(path)?.is_file() {
-        return Err(invalid("it is no file"));
+        return Err(invalid("not a regular file"));
     }
-    decode(File::open(path)?).ok_or_else(|| invalid(why))
+    decode_trace(File::open(path)?).ok_or_else(|| invalid(message))
 }
 
-/// Returns the contents of a trace file.
-pub fn encode(trace: &Trace, build: &str) -> Vec<u8> {
-    let encoded = Encoded {
+/// Encodes `trace` in the trace file format.
+///
+/// # Panics
+/// Panics if an event cannot be serialized, which indicates a bug.
+pub fn encode_trace(trace: &Trace, build: &str) -> Vec<u8> {
+    let encoded = EncodedTrace {
         build: build.to_string(),
         names: trace.names.clone(),
         nodes: trace.nodes as u32,
         events: trace.events.clone(),
     };
-    let plain = postcard::to_stdvec(&encoded).expect("postcard encodes every event");
-    let mut packed = ZlibEncoder::new(MAGIC.to_vec(), Compression::default());
-    packed.write_all(&plain).and_then(|()| packed.finish()).expect("a vector takes all")
+    let uncompressed = postcard::to_stdvec(&encoded).expect("every event should serialize with postcard");
+    let mut compressed = ZlibEncoder::new(MAGIC.to_vec(), Compression::default());
+    compressed.write_all(&uncompressed).and_then(|()| compressed.finish()).expect("writing to a Vec cannot fail")
 }
 
-/// Reads a trace event by event: an untrusted file may unpack to a thousand times its size.
-pub fn decode(mut file: impl Read) -> Option<RecordedTrace> {
+/// Decodes a trace file. Returns `None` if it is invalid or exceeds the size limits.
+///
+/// The data is streamed, because an untrusted file may decompress to a thousand times its size.
+pub fn decode_trace(mut file: impl Read) -> Option<RecordedTrace> {
     let mut magic = [0; MAGIC.len()];
     file.read_exact(&mut magic).ok().filter(|()| magic == MAGIC)?;
-    let mut plain = BufReader::new(ZlibDecoder::new(BufReader::new(file)));
-    let mut texts = vec![0; TEXT_BYTES];
-    let (encoded, _) = postcard::from_io::<Encoded, _>((&mut plain, &mut texts)).ok()?;
-    // Reading to the end makes the decoder compare the checksum there.
-    let is_whole = matches!(plain.read(&mut [0]), Ok(0));
-    let Encoded { build, names, nodes, events } = encoded;
-    is_whole
+    let mut uncompressed = BufReader::new(ZlibDecoder::new(BufReader::new(file)));
+    let mut string_buffer = vec![0; MAX_STRING_BYTES];
+    let (encoded, _) = postcard::from_io::<EncodedTrace, _>((&mut uncompressed, &mut string_buffer)).ok()?;
+    // Read to the end so that the decoder verifies the checksum.
+    let is_complete = matches!(uncompressed.read(&mut [0]), Ok(0));
+    let EncodedTrace { build, names, nodes, events } = encoded;
+    is_complete
         .then_some(RecordedTrace { build, trace: Trace { names, nodes: nodes as usize, events, ..Trace::default() } })
 }
 
-/// A list of limited length: a longer one is refused where it exceeds the limit.
-fn at_most<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST: usize>(from: D) -> Result<Vec<T>, D::Error> {
-    struct Few<T, const MOST: usize>(PhantomData<T>);
+/// Deserializes a list, failing as soon as it exceeds `MAX` elements.
+fn deserialize_bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MAX: usize>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    struct BoundedVisitor<T, const MAX: usize>(PhantomData<T>);
 
-    impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for Few<T, MOST> {
+    impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for BoundedVisitor<T, MAX> {
         type Value = Vec<T>;
 
         fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-            write!(formatter, "at most {MOST} of them")
+            write!(formatter, "at most {MAX} elements")
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Vec<T>, A::Error> {
             let mut items = Vec::new();
             while let Some(item) = access.next_element()? {
-                if items.len() == MOST {
-                    return Err(serde::de::Error::invalid_length(MOST + 1, &self));
+                if items.len() == MAX {
+                    return Err(serde::de::Error::invalid_length(MAX + 1, &self));
                 }
                 items.push(item);
             }
@@ -169,27 +178,27 @@ fn at_most<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST: usize>(fr
         }
     }
 
-    from.deserialize_seq(Few::<T, MOST>(PhantomData))
+    deserializer.deserialize_seq(BoundedVisitor::<T, MAX>(PhantomData))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::sample;
+    use crate::report::fixtures;
 
     #[test]
-    fn a_trace_survives_its_file() {
-        let trace = sample::run(&sample::scenario(), "raft", 7).trace;
-        let bytes = encode(&trace, "build 1");
-        assert_eq!(decode(&*bytes), Some(RecordedTrace { build: "build 1".into(), trace }));
-        assert_eq!(decode(&bytes[1..]), None);
-        assert_eq!(decode(&bytes[..bytes.len() - 1]), None);
+    fn trace_round_trips_and_corruption_is_detected() {
+        let trace = fixtures::run(&fixtures::scenario(), "raft", 7).trace;
+        let bytes = encode_trace(&trace, "build 1");
+        assert_eq!(decode_trace(&*bytes), Some(RecordedTrace { build: "build 1".into(), trace }));
+        assert_eq!(decode_trace(&bytes[1..]), None);
+        assert_eq!(decode_trace(&bytes[..bytes.len() - 1]), None);
     }
 
     #[test]
-    fn two_recordings_that_differ_have_two_names() {
-        let run = sample::run(&sample::scenario(), "raft", 7);
-        let (one, mut two) = (run.recording(), run.recording());
+    fn different_recordings_have_different_file_names() {
+        let run = fixtures::run(&fixtures::scenario(), "raft", 7);
+        let (one, mut two) = (run.to_recording(), run.to_recording());
         two.title.push('.');
         let [one, again, two] = [&one, &one, &two].map(|recorded| file_name(recorded, "-shrunk"));
         assert!(one == again && one != two, "{one} {two}");
@@ -197,9 +206,9 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_is_too_long_is_refused() {
+    fn oversized_list_is_rejected() {
         let list = postcard::to_stdvec(&vec![7_u8; 4]).unwrap();
-        let read = |bytes: &[u8]| at_most::<_, u8, 4>(&mut postcard::Deserializer::from_bytes(bytes));
+        let read = |bytes: &[u8]| deserialize_bounded::<_, u8, 4>(&mut postcard::Deserializer::from_bytes(bytes));
         assert_eq!(read(&list), Ok(vec![7; 4]));
         assert!(read(&postcard::to_stdvec(&vec![7_u8; 5]).unwrap()).is_err());
     }

@@ -1,130 +1,142 @@
-//! The mirror run: the same fault schedule and the same client script drive each system in turn.
+//! Differential testing: runs several systems with the same fault schedule and client script.
 //!
-//! Because nothing but the system differs, the first operation that ends differently is where the two
-//! designs part, and it is reported by its id. Two kinds are told apart:
+//! Because only the system varies, the first operation with a different result shows where the designs diverge. Two
+//! kinds of difference are reported:
 //!
-//! * *availability*: one system acknowledged the operation and another did not;
-//! * *safety*: the operation ended differently **and** is evidence in a safety violation of one of them.
-//!   A result that merely differs proves nothing: two concurrent writes may take either order, and the
-//!   systems answer after different delays. Only what a check proves wrong is reported as unsafe.
+//! * *availability*: one system acknowledged the operation and another did not.
+//! * *safety*: the results differ **and** the operation is evidence in a safety violation. A different result alone is
+//!   not an error, because concurrent writes may be ordered either way and the systems have different latencies.
 
-use super::{Liveness, Options, Outcome, Run, RunError, Verdict, run_while};
+use super::{CompletedRun, LivenessResult, RunError, RunOptions, RunOutcome, Verdict, run_while};
 use crate::check::CheckName;
-use crate::history::{Operation, Status};
+use crate::history::{Operation, OperationStatus};
 use crate::kv::{self, Op};
 use crate::run::System;
-use crate::scenario::{AvailabilityBound, Expectation, Safety, Scenario, Tolerance, materialise};
-use crate::trace::What;
+use crate::scenario::{AvailabilityBound, Expectation, ExpectedSafety, Scenario, Tolerance, materialize};
+use crate::trace::EventKind;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Several systems under one schedule and one script.
+/// The results of running several systems with the same schedule and script.
 #[derive(Debug, Clone)]
-pub struct Comparison {
-    /// One run per system, in the order asked for.
-    pub runs: Vec<Run>,
-    /// The lowest operation id that one system acknowledged and another did not.
-    pub first_availability_difference: Option<Difference>,
-    /// The lowest operation id that ended differently and that a safety violation rests on.
-    pub first_safety_difference: Option<Difference>,
+pub struct SystemComparison {
+    /// One run per system, in the requested order.
+    pub runs: Vec<CompletedRun>,
+    /// The first operation that one system acknowledged and another did not.
+    pub first_availability_difference: Option<OperationDifference>,
+    /// The first operation that had different results and is evidence in a safety violation.
+    pub first_safety_difference: Option<OperationDifference>,
     /// Whether every system behaved as the scenario expects.
     pub as_expected: bool,
-    /// What was not as expected, one sentence each.
+    /// A description of each unmet expectation.
     pub unexpected: Vec<String>,
-    /// Why a run proves nothing, one sentence each.
+    /// The reasons why runs were inconclusive.
     pub inconclusive: Vec<String>,
 }
 
-/// One operation that ended differently.
+/// An operation that had different results on different systems.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Difference {
-    /// The operation's id in the script.
+pub struct OperationDifference {
+    /// The operation ID.
     pub operation: u32,
-    /// The client that ran it.
+    /// The client that issued the operation.
     pub client: u32,
-    /// When the script planned its start, in simulated nanoseconds.
+    /// The scheduled start time, in simulated nanoseconds.
     pub planned_ns: u64,
-    /// How it ended under each system, in the order of the runs.
-    pub saw: Vec<Seen>,
+    /// The result on each system, in the order of the runs.
+    pub results: Vec<ObservedResult>,
 }
 
-/// How an operation ended under one system.
+/// The result of an operation on one system.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen {
-    /// The system.
+pub struct ObservedResult {
+    /// The name of the system.
     pub system: String,
-    /// What was asked: a cas expects the last value its client saw, which may differ between systems.
+    /// The operation as issued. The expected value of a CAS may differ between systems.
     pub op: Op,
-    /// How it ended.
-    pub status: Ended,
-    /// What it returned, if it was acknowledged.
+    /// The completion status.
+    pub status: CompletionStatus,
+    /// The response, if the operation was acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<kv::Response>,
-    /// The node that acknowledged it.
+    /// The node that acknowledged the operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
 
-/// The three ways in which an operation can end, without details.
+/// The completion status of an operation, without details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Ended {
-    /// Acknowledged.
+pub enum CompletionStatus {
+    /// The operation was acknowledged.
     Ok,
-    /// Definitely did not take effect.
+    /// The operation definitely did not take effect.
     Fail,
-    /// Unknown.
+    /// The outcome is unknown.
     Info,
 }
 
-/// Which host a target named by role ("the leader") was when its fault began.
+/// The host to which a role target, such as "the leader", resolved when its fault started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Resolved {
+pub struct ResolvedTarget {
     /// The fault's index in the schedule.
     pub fault: u32,
-    /// The target as the schedule names it, where the fault has a single one.
+    /// The target as written in the schedule, if the fault has a single target.
     pub target: Option<String>,
-    /// The host it was.
+    /// The name of the host.
     pub host: String,
 }
 
-/// Runs every system under the same schedule and script, and compares the histories.
+/// Runs every system with the same schedule and script, and compares the histories.
 ///
 /// # Errors
-/// As [`run`](super::run()), for the first system that cannot be run.
-pub fn compare(scenario: &Scenario, systems: &[System], seed: u64, options: &Options) -> Result<Comparison, RunError> {
+/// Returns the error of the first system that cannot be run. See [`run`](super::run()).
+///
+/// # Panics
+/// Panics if a system under test panics.
+pub fn compare(
+    scenario: &Scenario,
+    systems: &[System],
+    seed: u64,
+    options: &RunOptions,
+) -> Result<SystemComparison, RunError> {
     compare_while(scenario, systems, seed, options, &|| true)
 }
 
-/// As [`compare`], as long as `is_wanted` says so: it is asked before each step of the simulator.
+/// Like [`compare`], but calls `should_continue` before each simulator step and stops if it returns `false`.
 ///
 /// # Errors
-/// As [`compare`]; and when the runs are not wanted any more.
+/// Returns an error if [`compare`] would, or if the runs are cancelled.
+///
+/// # Panics
+/// Panics if a system under test panics.
 pub fn compare_while(
     scenario: &Scenario,
     systems: &[System],
     seed: u64,
-    options: &Options,
-    is_wanted: &dyn Fn() -> bool,
-) -> Result<Comparison, RunError> {
-    let mut runs: Vec<Run> = Vec::new();
-    // Aimed faults would act at other times under each system: all get them where they acted under the first.
-    let mut same = None;
+    options: &RunOptions,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<SystemComparison, RunError> {
+    let mut runs: Vec<CompletedRun> = Vec::new();
+    // Triggered faults would fire at different times on each system, so pin them to the times from the first run.
+    let mut pinned = None;
     for system in systems {
-        let run = run_while(same.as_ref().unwrap_or(scenario), *system, seed, options, is_wanted)?;
-        if same.is_none() && materialise(&run.scenario, seed).schedule.faults.iter().any(|fault| fault.when.is_some()) {
-            let mut given = run.scenario.materialised(system.name(), seed).with_simulator(scenario.simulator());
-            given.explicit.as_mut().expect("it is materialised").schedule = run.plan.faults().to_vec();
-            same = Some(given);
+        let run = run_while(pinned.as_ref().unwrap_or(scenario), *system, seed, options, should_continue)?;
+        if pinned.is_none() && materialize(&run.scenario, seed).schedule.faults.iter().any(|fault| fault.when.is_some())
+        {
+            let mut explicit = run.scenario.to_explicit(system.name(), seed).with_simulator(scenario.simulator());
+            explicit.explicit.as_mut().expect("the scenario was just converted to explicit form").schedule =
+                run.plan.faults().to_vec();
+            pinned = Some(explicit);
         }
         runs.push(run);
     }
-    Ok(judge(scenario, runs))
+    Ok(compare_runs(scenario, runs))
 }
 
-/// Compares runs that have already been made.
-pub fn judge(scenario: &Scenario, runs: Vec<Run>) -> Comparison {
-    let evidence: BTreeSet<u32> = runs
+/// Compares completed runs.
+pub fn compare_runs(scenario: &Scenario, runs: Vec<CompletedRun>) -> SystemComparison {
+    let involved: BTreeSet<u32> = runs
         .iter()
         .flat_map(|run| &run.outcome.violations)
         .filter(|violation| violation.check.is_safety())
@@ -133,17 +145,17 @@ pub fn judge(scenario: &Scenario, runs: Vec<Run>) -> Comparison {
     let mut unexpected = Vec::new();
     let mut inconclusive = Vec::new();
     for run in &runs {
-        unexpected.extend(unmet(scenario, &run.outcome));
+        unexpected.extend(unmet_expectations(scenario, &run.outcome));
         if run.outcome.verdict == Verdict::Inconclusive {
-            let why = run.outcome.inconclusive.iter().map(|why| format!("{}: {why}", run.outcome.system));
-            inconclusive.extend(why);
+            let reason = run.outcome.inconclusive.iter().map(|reason| format!("{}: {reason}", run.outcome.system));
+            inconclusive.extend(reason);
         }
     }
-    Comparison {
-        first_availability_difference: first(&runs, |_, statuses| {
-            statuses.contains(&Ended::Ok) && statuses.iter().any(|status| *status != Ended::Ok)
+    SystemComparison {
+        first_availability_difference: first_difference(&runs, |_, statuses| {
+            statuses.contains(&CompletionStatus::Ok) && statuses.iter().any(|status| *status != CompletionStatus::Ok)
         }),
-        first_safety_difference: first(&runs, |operation, _| evidence.contains(&operation)),
+        first_safety_difference: first_difference(&runs, |operation, _| involved.contains(&operation)),
         as_expected: unexpected.is_empty() && runs.iter().all(|run| run.outcome.verdict != Verdict::Inconclusive),
         unexpected,
         inconclusive,
@@ -151,14 +163,14 @@ pub fn judge(scenario: &Scenario, runs: Vec<Run>) -> Comparison {
     }
 }
 
-/// What each role-named target of a run's faults resolved to, in the order the faults began.
-pub fn resolved_targets(run: &Run) -> Vec<Resolved> {
+/// Returns the host to which each role target resolved, in the order in which the faults started.
+pub fn resolved_targets(run: &CompletedRun) -> Vec<ResolvedTarget> {
     let faults = run.plan.faults();
     run.trace
         .events
         .iter()
-        .filter_map(|event| match event.what {
-            What::FaultBegin { fault, resolved: Some(host) } => Some(Resolved {
+        .filter_map(|event| match event.kind {
+            EventKind::FaultBegin { fault, resolved: Some(host) } => Some(ResolvedTarget {
                 fault,
                 target: faults.get(fault as usize).and_then(|fault| fault.kind.target()).map(|t| t.0.clone()),
                 host: run.trace.name(host).to_string(),
@@ -168,108 +180,122 @@ pub fn resolved_targets(run: &Run) -> Vec<Resolved> {
         .collect()
 }
 
-/// The lowest operation id that ended differently under two of the runs and that `wanted` accepts.
-fn first(runs: &[Run], wanted: impl Fn(u32, &[Ended]) -> bool) -> Option<Difference> {
-    let mut by_id: BTreeMap<u32, Vec<(&Run, &Operation)>> = BTreeMap::new();
+/// Returns the first operation that has different results and matches `predicate`.
+fn first_difference(
+    runs: &[CompletedRun],
+    predicate: impl Fn(u32, &[CompletionStatus]) -> bool,
+) -> Option<OperationDifference> {
+    let mut by_id: BTreeMap<u32, Vec<(&CompletedRun, &Operation)>> = BTreeMap::new();
     for run in runs {
         for operation in &run.history.operations {
             by_id.entry(operation.id).or_default().push((run, operation));
         }
     }
-    by_id.into_iter().find_map(|(id, ends)| {
-        // An operation that one run never invoked shows that the run was cut off, not that the systems differ.
-        let (_, one) = ends.first().filter(|_| ends.len() == runs.len())?;
-        let statuses: Vec<Ended> = ends.iter().map(|(_, operation)| Ended::of(operation)).collect();
-        let same = ends.iter().all(|(_, other)| {
-            Ended::of(other) == Ended::of(one) && other.outcome() == one.outcome() && other.op == one.op
+    by_id.into_iter().find_map(|(id, results)| {
+        // If a run never invoked the operation, it ended early. That is not a difference between the systems.
+        let (_, reference) = results.first().filter(|_| results.len() == runs.len())?;
+        let statuses: Vec<CompletionStatus> =
+            results.iter().map(|(_, operation)| CompletionStatus::from_operation(operation)).collect();
+        let same = results.iter().all(|(_, other)| {
+            CompletionStatus::from_operation(other) == CompletionStatus::from_operation(reference)
+                && other.outcome() == reference.outcome()
+                && other.op == reference.op
         });
-        (!same && wanted(id, &statuses)).then(|| Difference {
+        (!same && predicate(id, &statuses)).then(|| OperationDifference {
             operation: id,
-            client: one.client,
-            planned_ns: one.planned_ns,
-            saw: ends.iter().map(|(run, operation)| Seen::new(run, operation)).collect(),
+            client: reference.client,
+            planned_ns: reference.planned_ns,
+            results: results.iter().map(|(run, operation)| ObservedResult::new(run, operation)).collect(),
         })
     })
 }
 
-impl Ended {
-    fn of(operation: &Operation) -> Ended {
+impl CompletionStatus {
+    fn from_operation(operation: &Operation) -> CompletionStatus {
         match operation.status {
-            Status::Ok { .. } => Ended::Ok,
-            Status::Fail => Ended::Fail,
-            Status::Info => Ended::Info,
+            OperationStatus::Ok { .. } => CompletionStatus::Ok,
+            OperationStatus::Fail => CompletionStatus::Fail,
+            OperationStatus::Info => CompletionStatus::Info,
         }
     }
 }
 
-impl Seen {
-    fn new(run: &Run, operation: &Operation) -> Seen {
-        Seen {
+impl ObservedResult {
+    fn new(run: &CompletedRun, operation: &Operation) -> ObservedResult {
+        ObservedResult {
             system: run.outcome.system.clone(),
             op: operation.op,
-            status: Ended::of(operation),
+            status: CompletionStatus::from_operation(operation),
             outcome: operation.outcome(),
             by: operation.acknowledger().map(|by| run.trace.name(by.node).to_string()),
         }
     }
 }
 
-/// The known limitations that a scenario declares for `system`, or, if it does not mention that system, for the one whose
-/// promises it makes.
+/// Returns the known limitations that `scenario` declares for `system`, falling back to the system whose expectations
+/// it inherits.
 pub fn tolerance<'a>(scenario: &'a Scenario, system: &str) -> Option<&'a Tolerance> {
-    let promised = || scenario.expect.get(system.parse::<System>().ok()?.promises_as());
-    scenario.expect.get(system).or_else(promised)?.tolerate.as_ref()
+    let inherited = || scenario.expect.get(system.parse::<System>().ok()?.expectations_from());
+    scenario.expect.get(system).or_else(inherited)?.tolerate.as_ref()
 }
 
-/// Each way in which an outcome is not what its scenario expects of the system, as a sentence. A system
-/// that the scenario does not mention is expected to be safe and live.
-pub fn unmet(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
+/// Describes each way in which `outcome` fails the scenario's expectations. A system that the scenario does not mention
+/// is expected to be safe and live.
+pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
     let default = Expectation::default();
     let expected = scenario.expect.get(&outcome.system).unwrap_or(&default);
     let system = &outcome.system;
     let mut unmet = Vec::new();
-    let broken: Vec<_> = outcome.violations.iter().filter(|violation| violation.check.is_safety()).collect();
+    let safety_violations: Vec<_> = outcome.violations.iter().filter(|violation| violation.check.is_safety()).collect();
     match expected.safety {
-        Safety::Holds => unmet.extend(
-            broken
+        ExpectedSafety::Holds => unmet.extend(
+            safety_violations
                 .iter()
                 .take(1)
-                .map(|found| format!("{system} was to stay safe, but: {}", found.certificate.sentence)),
+                .map(|found| format!("{system} was expected to be safe, but: {}", found.certificate.sentence)),
         ),
-        Safety::SplitBrain => {
-            if !broken.iter().any(|found| found.check == CheckName::SplitBrain) {
-                unmet.push(format!("{system} was to show a certified split-brain, but none was found"));
+        ExpectedSafety::SplitBrain => {
+            if !safety_violations.iter().any(|found| found.check == CheckName::SplitBrain) {
+                unmet.push(format!("{system} was expected to show a certified split-brain, but none was found"));
             }
         }
-        Safety::Violated => {
-            if broken.is_empty() {
-                unmet.push(format!("{system} was to violate safety, but no violation was found"));
+        ExpectedSafety::Violated => {
+            if safety_violations.is_empty() {
+                unmet.push(format!("{system} was expected to violate safety, but no violation was found"));
             }
         }
-        Safety::MayBreak => {}
+        ExpectedSafety::MayBreak => {}
     }
     let mut found = outcome.violations.iter().filter(|found| found.check == CheckName::ConnectedMajority);
     match (expected.strands_majority, found.next()) {
         (false, Some(found)) if tolerance(scenario, system).is_none_or(|known| known.unavailable_percent == 0) => {
-            unmet.push(format!("{system} was to serve under faults, but: {}", found.certificate.sentence));
+            unmet.push(format!(
+                "{system} was expected to stay available during faults, but: {}",
+                found.certificate.sentence
+            ));
         }
-        (true, None) => unmet.push(format!("{system} was to leave a connected majority unserved, but did not")),
+        (true, None) => unmet
+            .push(format!("{system} was expected to be unavailable despite a connected majority, but was available")),
         _ => {}
     }
     let lagging = outcome.violations.iter().find(|found| found.check == CheckName::CatchUp);
-    if let (Some(found), Safety::Holds) = (lagging, expected.safety) {
-        unmet.push(format!("{system} was to keep its replicas up to date, but: {}", found.certificate.sentence));
+    if let (Some(found), ExpectedSafety::Holds) = (lagging, expected.safety) {
+        unmet.push(format!(
+            "{system} was expected to keep its replicas up to date, but: {}",
+            found.certificate.sentence
+        ));
     }
     match (expected.live, outcome.liveness) {
-        (Some(true) | None, Liveness::Failed) => {
-            unmet.push(format!("{system} was to serve every client again after the last fault, but did not in time"));
+        (Some(true) | None, LivenessResult::Failed) => {
+            unmet.push(format!("{system} was expected to recover after the last fault, but did not do so in time"));
         }
-        (Some(true), Liveness::NotRequired) => {
-            unmet
-                .push(format!("{system} was to be live, but the faults left no quorum, so nothing was required of it"));
+        (Some(true), LivenessResult::NotRequired) => {
+            unmet.push(format!(
+                "{system} was expected to be live, but liveness was not checked because the faults left no quorum"
+            ));
         }
-        (Some(false), Liveness::Ok) => {
-            unmet.push(format!("{system} was not to come back after the last fault, but it did"));
+        (Some(false), LivenessResult::Ok) => {
+            unmet.push(format!("{system} was not expected to recover after the last fault, but did"));
         }
         _ => {}
     }
@@ -277,28 +303,29 @@ pub fn unmet(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     unmet
 }
 
-fn out_of_bounds(bound: &AvailabilityBound, outcome: &Outcome) -> Option<String> {
+fn out_of_bounds(bound: &AvailabilityBound, outcome: &RunOutcome) -> Option<String> {
     let (system, site) = (&outcome.system, &bound.site);
-    let figure = |during: &str| {
-        outcome
-            .availability
-            .iter()
-            .find(|figure| figure.site == *site && figure.during == during && figure.served.offered > 0)
+    let availability = |during: &str| {
+        outcome.availability.iter().find(|availability| {
+            availability.site == *site && availability.during == during && availability.served.offered > 0
+        })
     };
-    let Some(figure) = figure("faults") else {
+    let Some(availability) = availability("faults") else {
         return Some(format!("{system}: no operation was offered at {site} while a fault was active"));
     };
-    let (in_time, offered) = (figure.served.served_in_time, figure.served.offered);
-    let share = in_time as f64 / offered as f64;
-    let measured = format!("{in_time} of {offered} offered ({:.1} %)", share * 100.0);
+    let (in_time, offered) = (availability.served.served_in_time, availability.served.offered);
+    let fraction = in_time as f64 / offered as f64;
+    let measured = format!("{in_time} of {offered} offered ({:.1} %)", fraction * 100.0);
     match (bound.at_least, bound.at_most) {
-        (Some(least), _) if share < least => Some(format!(
-            "{system} was to serve at least {:.1} % at {site} in time during the faults, but served {measured}",
-            least * 100.0
+        (Some(min), _) if fraction < min => Some(format!(
+            "{system} was expected to serve at least {:.1} % at {site} in time during the faults, but served \
+             {measured}",
+            min * 100.0
         )),
-        (_, Some(most)) if share > most => Some(format!(
-            "{system} was to serve at most {:.1} % at {site} in time during the faults, but served {measured}",
-            most * 100.0
+        (_, Some(max)) if fraction > max => Some(format!(
+            "{system} was expected to serve at most {:.1} % at {site} in time during the faults, but served \
+             {measured}",
+            max * 100.0
         )),
         _ => None,
     }
@@ -308,86 +335,89 @@ fn out_of_bounds(bound: &AvailabilityBound, outcome: &Outcome) -> Option<String>
 mod tests {
     use super::*;
     use crate::check::{Certificate, Violation};
-    use crate::report::sample;
-    use crate::run::{Availability, Served};
+    use crate::report::fixtures;
+    use crate::run::{OperationCounts, SiteAvailability};
 
-    fn both() -> (Scenario, Vec<Run>) {
-        let scenario = sample::scenario();
-        let runs = ["raft", "dual-primary"].map(|system| sample::run(&scenario, system, 7)).to_vec();
+    fn sample_runs() -> (Scenario, Vec<CompletedRun>) {
+        let scenario = fixtures::scenario();
+        let runs = ["raft", "dual-primary"].map(|system| fixtures::run(&scenario, system, 7)).to_vec();
         (scenario, runs)
     }
 
     #[test]
-    fn the_first_differences_are_the_lowest_ids_of_their_kind() {
-        let (scenario, runs) = both();
-        let comparison = judge(&scenario, runs);
+    fn first_differences_have_the_lowest_ids() {
+        let (scenario, runs) = sample_runs();
+        let comparison = compare_runs(&scenario, runs);
         let available = comparison.first_availability_difference.unwrap();
-        // The cut begins at 8 s; #215, planned at 8.020 s, is the first that only one system could serve.
+        // The partition starts at 8 s. #215, scheduled at 8.020 s, is the first operation that only one system served.
         assert_eq!((available.operation, available.client), (215, 5));
-        assert_eq!(available.saw[0].status, Ended::Info);
-        assert_eq!((available.saw[1].status, available.saw[1].by.as_deref()), (Ended::Ok, Some("n4")));
-        // The certificate rests on #264, which ended alike under both, and on #267, which did not.
+        assert_eq!(available.results[0].status, CompletionStatus::Info);
+        assert_eq!(
+            (available.results[1].status, available.results[1].by.as_deref()),
+            (CompletionStatus::Ok, Some("n4"))
+        );
+        // The certificate involves #264, which has the same result on both systems, and #267, which does not.
         assert_eq!(comparison.first_safety_difference.unwrap().operation, 267);
         assert!(comparison.as_expected, "{:?}", comparison.unexpected);
     }
 
     #[test]
-    fn equal_runs_do_not_differ_and_latency_is_no_difference() {
-        let scenario = sample::scenario();
-        let one = sample::run(&scenario, "raft", 7);
+    fn latency_is_not_a_difference() {
+        let scenario = fixtures::scenario();
+        let one = fixtures::run(&scenario, "raft", 7);
         let mut other = one.clone();
         other.history.operations.iter_mut().for_each(|operation| operation.end_ns += 1);
-        let comparison = judge(&scenario, vec![one, other]);
+        let comparison = compare_runs(&scenario, vec![one, other]);
         assert_eq!(comparison.first_availability_difference, None);
         assert_eq!(comparison.first_safety_difference, None);
     }
 
     #[test]
-    fn a_result_that_no_check_proves_wrong_is_not_called_unsafe() {
-        let scenario = sample::scenario();
-        let one = sample::run(&scenario, "raft", 7);
-        // Another seed makes other reads in the sample; no violation is attached to them.
-        let other = sample::run(&scenario, "raft", 8);
-        let comparison = judge(&scenario, vec![one, other]);
+    fn different_results_without_a_violation_are_not_unsafe() {
+        let scenario = fixtures::scenario();
+        let one = fixtures::run(&scenario, "raft", 7);
+        // A different seed changes the values read in the fixture, without adding a violation.
+        let other = fixtures::run(&scenario, "raft", 8);
+        let comparison = compare_runs(&scenario, vec![one, other]);
         assert_eq!(comparison.first_safety_difference, None);
     }
 
     #[test]
-    fn each_kind_of_expectation_can_be_missed() {
-        let (mut scenario, mut runs) = both();
-        let missed = |scenario: &Scenario, run: &Run| unmet(scenario, &run.outcome).join("; ");
+    fn each_kind_of_unmet_expectation_is_reported() {
+        let (mut scenario, mut runs) = sample_runs();
+        let missed = |scenario: &Scenario, run: &CompletedRun| unmet_expectations(scenario, &run.outcome).join("; ");
         assert_eq!(missed(&scenario, &runs[0]), "");
 
         scenario.expect.insert("dual-primary".into(), Expectation::default());
-        assert!(missed(&scenario, &runs[1]).contains("was to stay safe, but: client 0 put"));
+        assert!(missed(&scenario, &runs[1]).contains("was expected to be safe, but: client 0 put"));
         scenario.expect.remove("dual-primary");
-        assert!(missed(&scenario, &runs[1]).contains("was to stay safe"), "an unmentioned system is to be safe");
+        assert!(missed(&scenario, &runs[1]).contains("was expected to be safe"), "safety is the default");
 
         let raft = scenario.expect.get_mut("raft").unwrap();
-        raft.safety = Safety::Violated;
-        assert!(missed(&scenario, &runs[0]).contains("was to violate safety"));
-        scenario.expect.get_mut("raft").unwrap().safety = Safety::Holds;
+        raft.safety = ExpectedSafety::Violated;
+        assert!(missed(&scenario, &runs[0]).contains("was expected to violate safety"));
+        scenario.expect.get_mut("raft").unwrap().safety = ExpectedSafety::Holds;
         scenario.expect.get_mut("raft").unwrap().live = Some(false);
-        assert!(missed(&scenario, &runs[0]).contains("was not to come back"));
+        assert!(missed(&scenario, &runs[0]).contains("was not expected to recover"));
         scenario.expect.get_mut("raft").unwrap().live = None;
-        runs[0].outcome.liveness = Liveness::Failed;
-        assert!(missed(&scenario, &runs[0]).contains("was to serve every client again"));
-        runs[0].outcome.liveness = Liveness::Ok;
+        runs[0].outcome.liveness = LivenessResult::Failed;
+        assert!(missed(&scenario, &runs[0]).contains("was expected to recover"));
+        runs[0].outcome.liveness = LivenessResult::Ok;
         scenario.expect.get_mut("raft").unwrap().strands_majority = true;
-        assert!(missed(&scenario, &runs[0]).contains("was to leave a connected majority unserved"));
-        let certificate = Certificate { sentence: "n1 and n2 reached each other".into(), ..Certificate::default() };
+        assert!(missed(&scenario, &runs[0]).contains("despite a connected majority"));
+        let certificate = Certificate { sentence: "n1 and n2 were connected".into(), ..Certificate::default() };
         runs[0].outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate });
         assert_eq!(missed(&scenario, &runs[0]), "");
         scenario.expect.get_mut("raft").unwrap().strands_majority = false;
-        assert!(missed(&scenario, &runs[0]).contains("was to serve under faults, but: n1 and n2"));
+        assert!(missed(&scenario, &runs[0]).contains("available during faults, but: n1 and n2"));
         runs[0].outcome.violations.clear();
 
-        let figure = |site: &str, served_in_time| Availability {
+        let figure = |site: &str, served_in_time| SiteAvailability {
             site: site.into(),
             during: "faults".into(),
             from_ms: 8000,
             until_ms: 20_000,
-            served: Served { offered: 200, served_in_time, late: 0, unserved: 200 - served_in_time },
+            served: OperationCounts { offered: 200, served_in_time, late: 0, unserved: 200 - served_in_time },
         };
         runs[0].outcome.availability = vec![figure("west", 189), figure("east", 21)];
         let both = missed(&scenario, &runs[0]);
@@ -399,22 +429,22 @@ mod tests {
     }
 
     #[test]
-    fn a_known_limitation_covers_systems_that_make_the_same_promises() {
-        let mut scenario = sample::scenario();
-        let mut outcome = sample::run(&scenario, "raft-memory", 7).outcome;
+    fn tolerance_applies_to_systems_that_inherit_expectations() {
+        let mut scenario = fixtures::scenario();
+        let mut outcome = fixtures::run(&scenario, "raft-memory", 7).outcome;
         outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate: Certificate::default() });
-        assert_eq!(unmet(&scenario, &outcome).len(), 1);
+        assert_eq!(unmet_expectations(&scenario, &outcome).len(), 1);
         let known = Tolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
         scenario.expect.get_mut("raft").unwrap().tolerate = Some(known);
-        assert_eq!(unmet(&scenario, &outcome), Vec::<String>::new());
+        assert_eq!(unmet_expectations(&scenario, &outcome), Vec::<String>::new());
     }
 
     #[test]
-    fn a_run_that_proves_nothing_is_not_as_expected() {
-        let (scenario, mut runs) = both();
+    fn inconclusive_run_is_not_as_expected() {
+        let (scenario, mut runs) = sample_runs();
         runs[0].outcome.verdict = Verdict::Inconclusive;
         runs[0].outcome.inconclusive = vec!["too few operations".into()];
-        let comparison = judge(&scenario, runs);
+        let comparison = compare_runs(&scenario, runs);
         assert!(!comparison.as_expected && comparison.unexpected.is_empty());
         assert_eq!(comparison.inconclusive, ["raft: too few operations"]);
     }

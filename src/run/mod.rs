@@ -1,177 +1,189 @@
-//! `run(scenario, system, seed) -> outcome`, a pure function; and comparing systems under one schedule.
+//! Runs a scenario on a system with a given seed, and compares systems under the same schedule. A run is a pure
+//! function of its inputs.
 
-// * `plan`: what the generators of a scenario make of a seed.
-// * `judge`: every check, and the verdict.
-// * `vacuity`: why a run is inconclusive.
-// * `fault_spans`: when each fault was active. `majorities`: which majorities faults left connected.
-// * `figures`: what is counted.
-// * `outages`: for how long nobody could write, by fault.
-// * `situations`: which situations worth testing occurred. `answers`: those that show in what clients were answered.
-// * `compare`: the same schedule and script for several systems.
-// * `system`: the systems by name.
-// * `life`, `operations`: what requests were doing at each instant, and the operations of a run as such.
-// * `repeat`: the same run under other circumstances.
+// * `plan`: the faults and operations generated for a seed.
+// * `checks`: runs all checks and determines the verdict.
+// * `vacuity`: determines whether a run is inconclusive.
+// * `fault_spans`: the interval during which each fault was active.
+// * `connected_majorities`: the majorities that stayed connected despite faults.
+// * `metrics`: counters and availability.
+// * `outages`: write outages, by fault.
+// * `coverage`, `client_coverage`: hit counts of coverage points.
+// * `compare`: runs several systems with the same schedule and script.
+// * `system`: the registry of systems.
+// * `request_spans`, `operation_spans`: the phases of each request.
+// * `determinism`: repeats a run under different conditions.
 
-mod answers;
+#[doc(hidden)]
+pub mod checks;
+mod client_coverage;
 #[doc(hidden)]
 pub mod compare;
+mod connected_majorities;
+mod coverage;
+#[doc(hidden)]
+pub mod determinism;
 mod fault_spans;
-mod figures;
+mod metrics;
 #[doc(hidden)]
-pub mod judge;
-#[doc(hidden)]
-pub mod life;
-mod majorities;
-#[doc(hidden)]
-pub mod operations;
+pub mod operation_spans;
 mod outages;
 mod outcome;
 #[doc(hidden)]
 pub mod plan;
 #[doc(hidden)]
-pub mod repeat;
-mod situations;
-mod subject;
+pub mod request_spans;
 #[doc(hidden)]
 pub mod system;
+mod target;
 #[doc(hidden)]
 pub mod vacuity;
 
 #[doc(inline)]
-pub use compare::{Comparison, Difference, compare, compare_while};
-pub use outcome::{Availability, Counters, Liveness, Outage, Outcome, Run, Served, Verdict};
+pub use compare::{OperationDifference, SystemComparison, compare, compare_while};
+pub use outcome::{
+    CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, Verdict, WriteOutage,
+};
 #[doc(hidden)]
-pub use plan::{Plan, deployment, plan};
-pub use subject::Options;
-#[doc(hidden)]
-pub use subject::{Judge, Judged, Subject};
+pub use plan::{RunPlan, build_deployment, build_plan};
 #[doc(inline)]
 pub use system::{System, SystemError};
+pub use target::RunOptions;
+#[doc(hidden)]
+pub use target::{Checker, CheckerResult, RunTarget};
 #[doc(inline)]
-pub use vacuity::{Reason, ReasonKind};
+pub use vacuity::{InconclusiveReason, UnmetRequirement};
 
 pub use crate::sim::Simulator;
 
-use crate::clients::{Clients, People};
+use crate::clients::{ClientWorkload, InteractiveCustomers};
 use crate::scenario::Scenario;
 use crate::sim::{SimulationError, simulate_while};
 use std::rc::Rc;
 
-/// Why a run has no outcome: an error of the harness or of the scenario, never of the system under test.
+/// An error that prevented a run from completing. It is caused by the harness or the scenario, never by the system
+/// under test.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunError {
-    /// The simulation could not be carried out.
+    /// The simulation failed.
     #[error(transparent)]
     Simulation(#[from] SimulationError),
-    /// A system's own processes could not go on, for a reason that no seed decides.
+    /// The system's external processes failed for a reason that does not depend on the seed.
     #[error("{0}")]
-    Broken(String),
+    ExternalFailure(String),
 }
 
-/// Runs a scenario with one system and one seed, and checks the run.
+/// Runs `scenario` on `system` with `seed`, and checks the result.
 ///
 /// # Errors
-/// When the schedule does not fit the topology, or the build is not deterministic.
+/// Returns an error if the schedule is invalid for the topology, or if the build is not deterministic.
 ///
 /// # Panics
-/// If the system under test panics.
-pub fn run(scenario: &Scenario, system: System, seed: u64, options: &Options) -> Result<Run, RunError> {
+/// Panics if the system under test panics.
+pub fn run(scenario: &Scenario, system: System, seed: u64, options: &RunOptions) -> Result<CompletedRun, RunError> {
     run_while(scenario, system, seed, options, &|| true)
 }
 
-/// As [`run`], as long as `is_wanted` says so: it is asked before each step of the simulator.
+/// Like [`run`], but calls `should_continue` before each simulator step and stops if it returns `false`.
 ///
 /// # Errors
-/// As [`run`]; and when the run is not wanted any more.
+/// Returns an error if [`run`] would, or if the run is cancelled.
 ///
 /// # Panics
-/// As [`run`].
+/// Panics if the system under test panics.
 pub fn run_while(
     scenario: &Scenario,
     system: System,
     seed: u64,
-    options: &Options,
-    is_wanted: &dyn Fn() -> bool,
-) -> Result<Run, RunError> {
-    run_system(scenario, system, seed, options, is_wanted, None)
+    options: &RunOptions,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<CompletedRun, RunError> {
+    run_system(scenario, system, seed, options, should_continue, None)
 }
 
-/// As [`run`], of a scenario that is a sale, with people as its customers. The run has the script and the faults that they made.
+/// Like [`run`], for a ticket sale with interactive customers. The result records the purchases and faults that they
+/// caused.
 ///
 /// # Errors
-/// As [`run`].
+/// Returns an error if [`run`] would.
 ///
 /// # Panics
-/// As [`run`].
-pub fn run_with_people(
+/// Panics if the system under test panics.
+pub fn run_interactive(
     scenario: &Scenario,
     system: System,
     seed: u64,
-    options: &Options,
-    people: Rc<dyn People>,
-) -> Result<Run, RunError> {
-    run_system(scenario, system, seed, options, &|| true, Some(people))
+    options: &RunOptions,
+    customers: Rc<dyn InteractiveCustomers>,
+) -> Result<CompletedRun, RunError> {
+    run_system(scenario, system, seed, options, &|| true, Some(customers))
 }
 
 fn run_system(
     scenario: &Scenario,
     system: System,
     seed: u64,
-    options: &Options,
-    is_wanted: &dyn Fn() -> bool,
-    people: Option<Rc<dyn People>>,
-) -> Result<Run, RunError> {
-    let scenario = &scenario.drawn(seed);
-    let plan = plan(scenario, seed);
-    let subject = system.subject(scenario, &deployment(scenario, &plan));
-    run_plan(scenario, plan, &subject, options, is_wanted, people)
+    options: &RunOptions,
+    should_continue: &dyn Fn() -> bool,
+    customers: Option<Rc<dyn InteractiveCustomers>>,
+) -> Result<CompletedRun, RunError> {
+    let scenario = &scenario.sample_for_seed(seed);
+    let plan = build_plan(scenario, seed);
+    let target = system.instantiate(scenario, &build_deployment(scenario, &plan));
+    run_plan(scenario, plan, &target, options, should_continue, customers)
 }
 
-/// What [`run`] runs: a system in a scenario, deployed as a seed has it. For one run of [`run_subject`].
-pub fn subject(scenario: &Scenario, system: System, seed: u64) -> Subject {
-    let scenario = &scenario.drawn(seed);
-    system.subject(scenario, &deployment(scenario, &plan(scenario, seed)))
+/// Instantiates `system` as [`run`] would for `scenario` and `seed`. Use the result for one call to [`run_target`].
+pub fn create_target(scenario: &Scenario, system: System, seed: u64) -> RunTarget {
+    let scenario = &scenario.sample_for_seed(seed);
+    system.instantiate(scenario, &build_deployment(scenario, &build_plan(scenario, seed)))
 }
 
-/// As [`run`], with a subject that the caller supplies.
+/// Like [`run`], but with a target that the caller supplies.
 ///
 /// # Errors
-/// As [`run`].
+/// Returns an error if [`run`] would.
 ///
 /// # Panics
-/// As [`run`].
-pub fn run_subject(scenario: &Scenario, subject: &Subject, seed: u64, options: &Options) -> Result<Run, RunError> {
-    let scenario = &scenario.drawn(seed);
-    run_plan(scenario, plan(scenario, seed), subject, options, &|| true, None)
+/// Panics if the system under test panics.
+pub fn run_target(
+    scenario: &Scenario,
+    target: &RunTarget,
+    seed: u64,
+    options: &RunOptions,
+) -> Result<CompletedRun, RunError> {
+    let scenario = &scenario.sample_for_seed(seed);
+    run_plan(scenario, build_plan(scenario, seed), target, options, &|| true, None)
 }
 
 fn run_plan(
     scenario: &Scenario,
-    mut plan: Plan,
-    subject: &Subject,
-    options: &Options,
-    is_wanted: &dyn Fn() -> bool,
-    people: Option<Rc<dyn People>>,
-) -> Result<Run, RunError> {
-    if !subject.cluster.runs_on_turmoil() {
+    mut plan: RunPlan,
+    target: &RunTarget,
+    options: &RunOptions,
+    should_continue: &dyn Fn() -> bool,
+    customers: Option<Rc<dyn InteractiveCustomers>>,
+) -> Result<CompletedRun, RunError> {
+    if !target.cluster.runs_on_turmoil() {
         plan.world.simulator = Simulator::Fast;
     }
-    let is_played = people.is_some();
-    let clients = Rc::new(Clients::new(&plan.world, &plan.load, subject.cluster.clone(), people));
-    let cluster = &subject.cluster;
-    let goes_on = || is_wanted() && cluster.broken().is_none();
-    let simulated = simulate_while(&plan.world, &clients, &goes_on);
-    let came = clients.came();
+    let is_interactive = customers.is_some();
+    let clients = Rc::new(ClientWorkload::new(&plan.world, &plan.load, target.cluster.clone(), customers));
+    let cluster = &target.cluster;
+    let keep_running = || should_continue() && cluster.external_failure().is_none();
+    let simulated = simulate_while(&plan.world, &clients, &keep_running);
+    let purchases = clients.take_sale_script();
     drop(clients);
-    if is_played {
-        plan.load.script = came;
+    if is_interactive {
+        plan.load.script = purchases;
     }
-    let unbroken = || cluster.broken().map_or(Ok(()), |why| Err(RunError::Broken(why)));
-    unbroken()?;
-    let (mut evidence, history) = simulated?;
-    plan.world.schedule = std::mem::take(&mut evidence.schedule);
-    let run = judge::judge(scenario, subject, plan, evidence, history, options);
-    unbroken()?;
+    let check_external_failure =
+        || cluster.external_failure().map_or(Ok(()), |reason| Err(RunError::ExternalFailure(reason)));
+    check_external_failure()?;
+    let (mut output, history) = simulated?;
+    plan.world.schedule = std::mem::take(&mut output.schedule);
+    let run = checks::check_run(scenario, target, plan, output, history, options);
+    check_external_failure()?;
     Ok(run)
 }

@@ -1,22 +1,22 @@
-//! Outages: for how long nobody could write, while a fault lasted and after it had ended.
+//! Write outages during and after each fault.
 //!
-//! The two are counted apart, since a cluster may serve throughout a cut and stop when it heals: a node that asked for votes alone
-//! comes back with a higher term, and the others must elect anew. Clients must be waiting for a write, or nobody misses anything.
-//! If several faults last at the same time, each is said to have lasted through the same outage.
+//! The two are measured separately because a cluster may stay available during a partition and stall when it heals: an
+//! isolated candidate rejoins with a higher term and forces a new election. Only time during which a client is waiting
+//! for a write counts. Concurrent faults each report the same outage.
 
 use super::fault_spans::{FaultSpan, fault_spans};
-use super::outcome::Outage;
+use super::outcome::WriteOutage;
 use crate::fault::model::Schedule;
 use crate::history::History;
 use crate::trace::Trace;
 
-/// Those of all faults that struck, in the order of the schedule.
-pub(crate) fn outages(schedule: &Schedule, trace: &Trace, history: &History) -> Vec<Outage> {
-    let writes = Writes::of(history);
+/// Returns the outage for each fault that started, in schedule order.
+pub(crate) fn outages(schedule: &Schedule, trace: &Trace, history: &History) -> Vec<WriteOutage> {
+    let writes = WriteTimes::from_history(history);
     let spans = fault_spans(trace);
     let outage = |(fault, span): (&usize, &FaultSpan)| {
         let next_ns = spans.values().map(|next| next.from_ns).filter(|next_ns| *next_ns >= span.until_ns).min();
-        Outage {
+        WriteOutage {
             fault: schedule.faults[*fault].kind.name().to_owned(),
             from_ms: span.from_ns / 1_000_000,
             during_ms: writes.longest_ns(span.from_ns, span.until_ns) / 1_000_000,
@@ -26,26 +26,27 @@ pub(crate) fn outages(schedule: &Schedule, trace: &Trace, history: &History) -> 
     spans.iter().map(outage).collect()
 }
 
-/// When writes were asked for and answered, in nanoseconds.
-struct Writes {
-    /// From when to when somebody waited for each.
+/// The invocation and acknowledgement times of writes, in nanoseconds.
+struct WriteTimes {
+    /// The start and end time of each write.
     waits: Vec<(u64, u64)>,
-    /// When those that were acknowledged were, in order.
+    /// The acknowledgement times, in ascending order.
     acks: Vec<u64>,
 }
 
-impl Writes {
-    fn of(history: &History) -> Writes {
+impl WriteTimes {
+    fn from_history(history: &History) -> WriteTimes {
         let writes = || history.operations.iter().filter(|operation| operation.op.is_write());
-        let answered = writes().filter(|operation| operation.outcome().is_some());
-        let mut acks: Vec<u64> = answered.map(|operation| operation.end_ns).collect();
+        let acknowledged = writes().filter(|operation| operation.outcome().is_some());
+        let mut acks: Vec<u64> = acknowledged.map(|operation| operation.end_ns).collect();
         acks.sort_unstable();
-        Writes { waits: writes().map(|operation| (operation.start_ns, operation.end_ns)).collect(), acks }
+        WriteTimes { waits: writes().map(|operation| (operation.start_ns, operation.end_ns)).collect(), acks }
     }
 
-    /// The longest time within this one for which somebody waited and nobody was acknowledged.
+    /// Returns the longest interval in `from_ns..until_ns` during which a client was waiting and no write was
+    /// acknowledged.
     fn longest_ns(&self, from_ns: u64, until_ns: u64) -> u64 {
-        // After the last acknowledgement somebody may have waited to the end.
+        // A client may have been waiting from the last acknowledgement until the end of the run.
         let last_ns =
             self.waits.iter().map(|(start_ns, end_ns)| if *end_ns == u64::MAX { *start_ns } else { *end_ns }).max();
         let until_ns = until_ns.min(last_ns.unwrap_or(0));
@@ -66,50 +67,61 @@ impl Writes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::Kill;
+    use crate::fault::kinds::Crash;
     use crate::fault::model::{Fault, Target};
-    use crate::history::{Operation, Status};
-    use crate::kv::{Key, Op, Response, Tag};
-    use crate::trace::{Event, HostId, What};
+    use crate::history::{Operation, OperationStatus};
+    use crate::kv::{Key, Op, RequestId, Response};
+    use crate::trace::{Event, EventKind, HostId};
 
     const MS: u64 = 1_000_000;
 
-    /// A write that was asked for and ended at these milliseconds.
+    /// Returns a write with the given start and end times.
     fn write(start_ms: u64, end_ms: u64, acked: bool) -> Operation {
-        let status = if acked { Status::Ok { outcome: Response::Done, by: None } } else { Status::Info };
+        let status =
+            if acked { OperationStatus::Ok { outcome: Response::Done, by: None } } else { OperationStatus::Info };
         let (start_ns, end_ns) = (start_ms * MS, end_ms * MS);
-        let (op, tag) = (Op::Put { key: Key(1), value: start_ms }, Tag { session: 1, sequence: 1 });
-        Operation { id: 0, client: 0, tag, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+        let (op, request_id) = (Op::Put { key: Key(1), value: start_ms }, RequestId { session: 1, sequence: 1 });
+        Operation { id: 0, client: 0, tag: request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
     }
 
-    /// The outages during and after each fault, which began and ended at these milliseconds.
-    fn found(operations: &[Operation], faults: &[(u64, u64)]) -> Vec<(u64, u64)> {
+    /// Returns the outage during and after each fault. Faults are given as (start, end) in milliseconds.
+    fn outage_times(operations: &[Operation], faults: &[(u64, u64)]) -> Vec<(u64, u64)> {
         let (mut schedule, mut trace) = (Schedule::default(), Trace::default());
         for (at, (from_ms, end_ms)) in faults.iter().enumerate() {
-            let kind = Kill { target: Target("n1".to_owned()) }.into();
+            let kind = Crash { target: Target("n1".to_owned()) }.into();
             schedule.faults.push(Fault { at_ms: *from_ms, for_ms: Some(end_ms - from_ms), when: None, kind });
             let fault = at as u32;
-            let whats = [(*from_ms, What::FaultBegin { fault, resolved: None }), (*end_ms, What::FaultEnd { fault })];
-            trace.events.extend(whats.map(|(ms, what)| Event { t_ns: ms * MS, host: HostId::WORLD, seq: 0, what }));
+            let events =
+                [(*from_ms, EventKind::FaultBegin { fault, resolved: None }), (*end_ms, EventKind::FaultEnd { fault })];
+            trace.events.extend(events.map(|(ms, event_kind)| Event {
+                t_ns: ms * MS,
+                host: HostId::WORLD,
+                seq: 0,
+                kind: event_kind,
+            }));
         }
         let found = outages(&schedule, &trace, &History { operations: operations.to_vec() });
         found.iter().map(|outage| (outage.during_ms, outage.after_ms)).collect()
     }
 
     #[test]
-    fn an_outage_that_begins_with_the_heal_is_told_from_that_of_the_fault() {
+    fn outages_during_and_after_a_fault_are_measured_separately() {
         let steady = [write(90, 95, true), write(101, 140, true), write(150, 155, true), write(190, 198, true)];
         let again = [write(201, 230, false), write(235, 280, true), write(290, 291, true)];
-        assert_eq!(found(&[&steady[..], &again].concat(), &[(100, 200)]), [(39, 79)]);
+        assert_eq!(outage_times(&[&steady[..], &again].concat(), &[(100, 200)]), [(39, 79)]);
         let through = [write(90, 95, true), write(101, 150, false), write(150, 230, true)];
-        assert_eq!(found(&through, &[(100, 200)]), [(99, 30)], "each has its share of one that lasts through the heal");
-        assert_eq!(found(&through, &[(100, 150), (160, 170)]), [(49, 10), (10, 60)], "until the next fault");
+        assert_eq!(outage_times(&through, &[(100, 200)]), [(99, 30)], "an outage is split at the end of the fault");
+        assert_eq!(outage_times(&through, &[(100, 150), (160, 170)]), [(49, 10), (10, 60)], "until the next fault");
     }
 
     #[test]
-    fn where_nobody_waits_there_is_no_outage() {
-        assert_eq!(found(&[write(90, 95, true), write(170, 172, true)], &[(100, 150)]), [(0, 2)]);
-        assert_eq!(found(&[write(90, 95, true), write(120, 190, false)], &[(100, 150)]), [(30, 40)], "never again");
-        assert_eq!(found(&[], &[(100, 150)]), [(0, 0)]);
+    fn no_outage_without_a_waiting_client() {
+        assert_eq!(outage_times(&[write(90, 95, true), write(170, 172, true)], &[(100, 150)]), [(0, 2)]);
+        assert_eq!(
+            outage_times(&[write(90, 95, true), write(120, 190, false)], &[(100, 150)]),
+            [(30, 40)],
+            "no later write is acknowledged"
+        );
+        assert_eq!(outage_times(&[], &[(100, 150)]), [(0, 0)]);
     }
 }

@@ -1,50 +1,50 @@
-//! What a run yields.
+//! The results of a run.
 
-use super::plan::Plan;
-use super::vacuity::Reason;
+use super::plan::RunPlan;
+use super::vacuity::InconclusiveReason;
 use crate::check::{CheckName, Violation};
-use crate::fault::chaos::MessageFault;
+use crate::fault::message_chaos::MessageFault;
 use crate::history::History;
-use crate::scenario::{Explicit, Recorded, Scenario, Situation};
+use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario};
 use crate::sim::Simulator;
 use crate::trace::Trace;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A finished run with all its evidence.
+/// A completed run, with its trace, history and outcome.
 #[derive(Debug, Clone)]
-pub struct Run {
-    /// The scenario, as in its file; `sim` names the simulator that ran it.
+pub struct CompletedRun {
+    /// The scenario. Its `sim` field names the simulator that was used.
     pub scenario: Scenario,
-    /// What the scenario and the seed determine: hosts, links, faults, script.
-    pub plan: Plan,
-    /// The judgement and the figures.
-    pub outcome: Outcome,
-    /// What happened to single messages.
+    /// The hosts, links, faults and script generated from the scenario and the seed.
+    pub plan: RunPlan,
+    /// The verdict and metrics.
+    pub outcome: RunOutcome,
+    /// The faults that were applied to individual messages.
     pub message_faults: Vec<MessageFault>,
     /// Every event, in order.
     pub trace: Trace,
-    /// What clients asked and were answered.
+    /// The clients' requests and responses.
     pub history: History,
-    /// Why the run proves nothing or little, whatever its verdict; the sentences are those of
-    /// [`Outcome::inconclusive`], in the same order.
-    pub reasons: Vec<Reason>,
-    /// The bytes that nodes sent to nodes, without headers.
+    /// The reasons why the run is inconclusive, regardless of its verdict. Corresponds to [`RunOutcome::inconclusive`],
+    /// in the same order.
+    pub reasons: Vec<InconclusiveReason>,
+    /// The number of bytes sent between nodes, excluding headers.
     pub bytes_between_nodes: u64,
 }
 
-impl Run {
-    /// The run as a file that replays it: its scenario with schedule, script, message faults, verdict and digest filled in.
-    pub fn recording(&self) -> Scenario {
+impl CompletedRun {
+    /// Returns a scenario in explicit form that replays this run.
+    pub fn to_recording(&self) -> Scenario {
         let outcome = &self.outcome;
-        let explicit = Explicit {
+        let explicit = ExplicitRun {
             seed: outcome.seed,
             system: outcome.system.clone(),
             schedule: self.plan.faults().to_vec(),
             script: self.plan.load.script.clone(),
             message_faults: Some(self.message_faults.clone()),
-            verdict: Recorded {
+            verdict: RecordedVerdict {
                 verdict: outcome.verdict.name().to_owned(),
                 checks: outcome.failed_checks(),
                 digest: outcome.digest,
@@ -54,54 +54,53 @@ impl Run {
     }
 }
 
-/// The judgement on a run.
+/// The overall result of checking a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Verdict {
-    /// Every check passed, and the run was worth checking.
+    /// All checks passed, and the run is conclusive.
     Pass,
-    /// A check failed (safety, or liveness where it is required).
+    /// A safety check or a required liveness check failed.
     Violation,
-    /// Nothing failed, but the run proves nothing: a budget ended, or too little happened.
+    /// No check failed, but the checker ran out of budget or the run exercised too little.
     Inconclusive,
 }
 
 impl Verdict {
-    /// The name used in files and JSON.
+    /// Returns the name used in files and JSON.
     pub fn name(self) -> &'static str {
         self.into()
     }
 }
 
-/// Whether the system came back after the last fault.
+/// The result of checking whether the system recovered after the last fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Liveness {
-    /// It did, in time.
+pub enum LivenessResult {
+    /// The system recovered in time.
     Ok,
-    /// It did not.
+    /// The system did not recover in time.
     Failed,
-    /// The faults left no quorum, so nothing is required.
+    /// The system did not recover, but was not required to, for example because the faults left no quorum.
     NotRequired,
 }
 
-/// What became of the operations that the script offered in a period.
+/// The number of operations offered in a period, broken down by result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Served {
-    /// Planned for the period by the script: the same for every system, and the only denominator.
+pub struct OperationCounts {
+    /// Operations scheduled for the period. This is the same for every system, and is the denominator of availability.
     pub offered: u64,
-    /// Acknowledged before the period ended and within the scenario's `operation_timeout_ms` of the instant for which
-    /// it was planned.
+    /// Operations acknowledged before the end of the period, and within `operation_timeout_ms` of their scheduled time.
     pub served_in_time: u64,
-    /// Acknowledged after that.
+    /// Operations acknowledged later.
     pub late: u64,
-    /// Failed, of unknown outcome, or never sent, because its client was still waiting.
+    /// Operations that failed, had an unknown outcome, or were never sent because the client was blocked.
     pub unserved: u64,
 }
 
-impl std::ops::AddAssign for Served {
-    fn add_assign(&mut self, other: Served) {
+impl std::ops::AddAssign for OperationCounts {
+    fn add_assign(&mut self, other: OperationCounts) {
         self.offered += other.offered;
         self.served_in_time += other.served_in_time;
         self.late += other.late;
@@ -109,179 +108,179 @@ impl std::ops::AddAssign for Served {
     }
 }
 
-/// What became of the operations offered at a site in a period.
+/// The availability observed by one site's clients during one period.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Availability {
+pub struct SiteAvailability {
     /// The site of the clients.
     pub site: String,
-    /// `run` (all of it), `faults` (from the first fault's beginning to the last's end), or
-    /// `settled` (the same, from three maximum election time-outs after the first fault's beginning).
+    /// The period: `run` (the whole run), `faults` (from the start of the first fault to the end of the last), or
+    /// `settled` (`faults` without its first three maximum election timeouts).
     pub during: String,
-    /// When the period begins, in simulated milliseconds.
+    /// The start of the period, in simulated milliseconds.
     pub from_ms: u64,
-    /// When it ends.
+    /// The end of the period, in simulated milliseconds.
     pub until_ms: u64,
-    /// The figures.
+    /// The operation counts.
     #[serde(flatten)]
-    pub served: Served,
+    pub served: OperationCounts,
 }
 
-/// What a fault did to those who wanted to write (`outages.rs`).
+/// The write outage associated with a fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outage {
+pub struct WriteOutage {
     /// The kind of fault.
     pub fault: String,
-    /// When it began, in simulated milliseconds.
+    /// The start time of the fault, in simulated milliseconds.
     pub from_ms: u64,
-    /// The longest time without an acknowledged write while it lasted, in milliseconds.
+    /// The longest time without an acknowledged write during the fault, in milliseconds.
     pub during_ms: u64,
-    /// The same from its end to the beginning of the next fault.
+    /// The longest time without an acknowledged write between the end of the fault and the next fault, in milliseconds.
     pub after_ms: u64,
 }
 
-/// Counts of what happened in a run.
+/// Counts of the message and fault events in a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counters {
+pub struct RunCounters {
     /// Frames sent.
     pub messages_sent: u64,
     /// Frames that never reached a handler.
     pub messages_dropped: u64,
-    /// Frames handled after a frame that was sent later in the same direction between the same hosts.
+    /// Frames delivered after a later frame on the same directed link.
     pub messages_reordered: u64,
-    /// Frames handled twice.
+    /// Frames delivered more than once.
     pub messages_duplicated: u64,
-    /// Cuts of any shape that began.
-    pub cuts: u64,
-    /// Those of them that were one-way.
-    pub one_way_cuts: u64,
-    /// Process kills.
+    /// Partitions of any shape.
+    pub partitions: u64,
+    /// One-way partitions, which are also included in `partitions`.
+    pub one_way_partitions: u64,
+    /// Process crashes, excluding power losses.
     pub crashes: u64,
-    /// Pauses.
+    /// Process pauses.
     pub pauses: u64,
     /// Power losses.
     pub power_losses: u64,
 }
 
-impl std::ops::AddAssign for Counters {
-    fn add_assign(&mut self, other: Counters) {
+impl std::ops::AddAssign for RunCounters {
+    fn add_assign(&mut self, other: RunCounters) {
         self.messages_sent += other.messages_sent;
         self.messages_dropped += other.messages_dropped;
         self.messages_reordered += other.messages_reordered;
         self.messages_duplicated += other.messages_duplicated;
-        self.cuts += other.cuts;
-        self.one_way_cuts += other.one_way_cuts;
+        self.partitions += other.partitions;
+        self.one_way_partitions += other.one_way_partitions;
         self.crashes += other.crashes;
         self.pauses += other.pauses;
         self.power_losses += other.power_losses;
     }
 }
 
-/// The judgement and the figures of a run.
+/// The verdict and metrics of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Outcome {
+pub struct RunOutcome {
     /// The scenario's name.
     pub scenario: String,
     /// The system's name.
     pub system: String,
     /// The seed.
     pub seed: u64,
-    /// The simulator; `None` for real processes and for a user's service.
+    /// The simulator, or `None` for real processes and for a user's service.
     pub sim: Option<Simulator>,
-    /// The judgement.
+    /// The overall verdict.
     pub verdict: Verdict,
-    /// What failed.
+    /// The violations that were found.
     pub violations: Vec<Violation>,
-    /// Why the run proves nothing, if it is inconclusive.
+    /// The reasons why the run is inconclusive, if any.
     pub inconclusive: Vec<String>,
-    /// The checks that say nothing about a system of this kind.
+    /// The checks that do not apply to this kind of system.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inapplicable: Vec<CheckName>,
-    /// Whether the system came back.
-    pub liveness: Liveness,
+    /// Whether the system recovered after the last fault.
+    pub liveness: LivenessResult,
     /// Whether all nodes held the same state at the end.
     pub converged: bool,
-    /// Digest of trace, history, verdicts and counters.
+    /// The digest of the trace, history, verdict and counters.
     pub digest: Digest,
-    /// Digest of the fault schedule alone: equal across systems.
+    /// The digest of the fault schedule, which is the same for all systems.
     pub schedule_digest: Digest,
-    /// Digest of the client script alone: equal across systems.
+    /// The digest of the client script, which is the same for all systems.
     pub script_digest: Digest,
-    /// Operations of the script that were sent and acknowledged, in time or late.
+    /// The number of scripted operations that were acknowledged, in time or late.
     pub acked: u64,
-    /// Operations of the script that were sent and definitely failed.
+    /// The number of scripted operations that definitely failed.
     pub failed: u64,
-    /// Operations of the script that were sent, of unknown outcome.
+    /// The number of scripted operations that were sent and have an unknown outcome.
     pub unknown: u64,
-    /// Acknowledged writes proven gone.
+    /// The number of acknowledged writes that were provably lost.
     pub lost_acked_writes: u64,
-    /// Operations in split-brain certificates.
+    /// The number of operations in split-brain certificates.
     pub conflicting_acks: u64,
-    /// Whether the history is linearizable; `None`: the checker's budget ended.
+    /// Whether the history is linearizable, or `None` if the checker ran out of budget.
     pub linearizable: Option<bool>,
-    /// How often another node became primary.
+    /// The number of times that leadership moved to another node.
     pub leader_changes: u64,
-    /// Simulated seconds during which two or more nodes acted as primary of the same keys.
-    pub acting_primaries_overlap_s: f64,
-    /// Simulated seconds during which two such nodes were both acknowledging writes.
+    /// The simulated seconds during which two or more nodes acted as leader for the same keys.
+    pub leader_overlap_s: f64,
+    /// The simulated seconds during which two such leaders both acknowledged writes.
     #[serde(default)]
     pub two_writers_s: f64,
-    /// Acknowledgements of the script's operations, by node name: they add up to `acked`.
+    /// The number of scripted operations that each node acknowledged. The counts add up to `acked`.
     pub acks_by_node: BTreeMap<String, u64>,
     /// Availability per site and period.
-    pub availability: Vec<Availability>,
+    pub availability: Vec<SiteAvailability>,
     /// Milliseconds from the end of the last fault until every site was served again.
     pub recovered_ms: Option<u64>,
-    /// For how long nobody could write, by fault.
+    /// The write outage for each fault.
     #[serde(default)]
-    pub outages: Vec<Outage>,
-    /// Simulated seconds.
+    pub outages: Vec<WriteOutage>,
+    /// The duration of the run, in simulated seconds.
     pub simulated_s: f64,
-    /// The simulator's step.
+    /// The simulator's tick length.
     pub tick_ms: u64,
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// Nodes and client hosts.
+    /// The number of nodes and client hosts.
     pub hosts: usize,
-    /// Counts of what happened.
-    pub counters: Counters,
-    /// The kinds of fault that were in the schedule, each once.
+    /// Message and fault counts.
+    pub counters: RunCounters,
+    /// The kinds of fault in the schedule.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fault_kinds: BTreeSet<String>,
-    /// How often each situation occurred.
-    pub situations: BTreeMap<Situation, u64>,
+    /// The hit count of each coverage point.
+    pub coverage: BTreeMap<CoveragePoint, u64>,
 }
 
-impl Outcome {
-    /// What became of the operations offered in a period (see [`Availability::during`]), at all sites together.
-    pub fn served(&self, during: &str) -> Served {
-        let mut all = Served::default();
-        let figures = self.availability.iter().filter(|figure| figure.during == during);
-        figures.for_each(|figure| all += figure.served);
-        all
+impl RunOutcome {
+    /// Returns the operation counts for a period (see [`SiteAvailability::during`]), summed over all sites.
+    pub fn operation_counts(&self, during: &str) -> OperationCounts {
+        let mut total = OperationCounts::default();
+        let rows = self.availability.iter().filter(|row| row.during == during);
+        rows.for_each(|row| total += row.served);
+        total
     }
 
-    /// The violations of safety properties.
+    /// Returns the safety violations.
     pub fn safety_violations(&self) -> impl Iterator<Item = &Violation> {
         self.violations.iter().filter(|violation| violation.check.is_safety())
     }
 
-    /// The violations of liveness properties: the system did not recover after the faults.
+    /// Returns the liveness violations.
     pub fn liveness_violations(&self) -> impl Iterator<Item = &Violation> {
         self.violations.iter().filter(|violation| violation.check.is_liveness())
     }
 
-    /// Whether the run tested enough for the absence of a violation to count.
+    /// Returns `true` if the run exercised enough for the absence of violations to be meaningful.
     pub fn is_conclusive(&self) -> bool {
         self.inconclusive.is_empty()
     }
 
-    /// The names of the checks that failed, each once, in order.
+    /// Returns the names of the failed checks, sorted and without duplicates.
     pub fn failed_checks(&self) -> Vec<String> {
         let names: std::collections::BTreeSet<_> = self.violations.iter().map(|violation| violation.check).collect();
         names.into_iter().map(|name| name.name().to_owned()).collect()
     }
 
-    /// Whether a check of this name failed.
+    /// Returns `true` if `check` failed.
     pub fn violates(&self, check: crate::check::CheckName) -> bool {
         self.violations.iter().any(|violation| violation.check == check)
     }

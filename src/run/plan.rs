@@ -1,61 +1,61 @@
-//! Everything that determines a run: its world, and what its clients do there.
+//! The full input of a run: the simulation configuration and the client workload.
 
-use crate::clients::Load;
+use crate::clients::ClientLoad;
 use crate::fault::model::Fault;
-use crate::scenario::{Scenario, materialise};
-use crate::sim::World;
+use crate::scenario::{Scenario, materialize};
+use crate::sim::SimulationSpec;
 use crate::systems::{Deployment, SiteNodes};
 use std::time::Duration;
 
-/// How many maximum election time-outs the system may take to serve every client after the last fault.
-pub(crate) const LIVENESS_ELECTIONS: u64 = 10;
+/// The recovery deadline after the last fault, as a multiple of the maximum election timeout.
+pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
 
-/// Everything that determines a run, with all generated parts filled in.
+/// The full input of a run, with all faults and operations generated.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct RunPlan {
     /// Hosts, links and faults.
-    pub world: World,
-    /// What clients do.
-    pub load: Load,
+    pub world: SimulationSpec,
+    /// The client workload.
+    pub load: ClientLoad,
 }
 
-impl Plan {
-    /// The faults, in order of their beginning.
+impl RunPlan {
+    /// Returns the faults, ordered by start time.
     pub fn faults(&self) -> &[Fault] {
         &self.world.schedule.faults
     }
 }
 
-/// What the generators of a scenario make of a seed.
-pub fn plan(scenario: &Scenario, seed: u64) -> Plan {
-    let materialised = materialise(scenario, seed);
+/// Generates the plan for running `scenario` with `seed`.
+pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
+    let materialized = materialize(scenario, seed);
     let (topology, timing) = (scenario.topology(), &scenario.timing);
-    let load = Load {
+    let load = ClientLoad {
         clients: scenario.sites.iter().map(|site| site.clients).collect(),
-        script: materialised.script,
+        script: materialized.script,
         keys: scenario.workload.keys,
         sale: scenario.workload.sale,
         attempt_timeout_ms: timing.attempt_timeout_ms,
         operation_timeout_ms: timing.operation_timeout_ms,
-        primary_reads_ms: scenario.workload.reads_at_primaries.then_some(timing.heartbeat_ms),
-        recovery_ms: LIVENESS_ELECTIONS * timing.election_max_ms,
+        leader_read_interval_ms: scenario.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
+        recovery_ms: RECOVERY_ELECTION_TIMEOUTS * timing.election_max_ms,
     };
-    let world = World {
+    let world = SimulationSpec {
         seed,
         simulator: scenario.simulator(),
         tick_ms: timing.tick_ms,
         duration_ms: timing.duration_ms,
-        latency_ns: World::latencies(&topology, |from, to| scenario.one_way_ns(&topology, from, to)),
+        latency_ns: SimulationSpec::latency_matrix(&topology, |from, to| scenario.one_way_ns(&topology, from, to)),
         baseline: scenario.messages,
-        schedule: materialised.schedule,
-        message_faults: materialised.message_faults,
+        schedule: materialized.schedule,
+        message_faults: materialized.message_faults,
         topology,
     };
-    Plan { world, load }
+    RunPlan { world, load }
 }
 
-/// What a system knows about its deployment.
-pub fn deployment(scenario: &Scenario, plan: &Plan) -> Deployment {
+/// Returns the sites and timing parameters with which a system is configured.
+pub fn build_deployment(scenario: &Scenario, plan: &RunPlan) -> Deployment {
     let millis = Duration::from_millis;
     let timing = &scenario.timing;
     let sites = plan.world.topology.sites.iter().zip(&scenario.sites).map(|(hosts, site)| SiteNodes {
@@ -70,7 +70,7 @@ pub fn deployment(scenario: &Scenario, plan: &Plan) -> Deployment {
         election: (millis(timing.election_min_ms), millis(timing.election_max_ms)),
         takeover_after: millis(scenario.takeover_ms()),
         snapshot_entries: scenario.snapshot_entries,
-        kept_entries: scenario.kept_entries,
+        retained_entries: scenario.retained_entries,
         disk_bytes: scenario.disk_bytes,
     }
 }

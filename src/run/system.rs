@@ -1,13 +1,15 @@
-//! The systems under test by name. A new one is a module with a [`Cluster`] and a line here; another crate registers its own, and
-//! touches nothing here.
+//! The registry of systems under test.
+//!
+//! To add a built-in system, implement [`Cluster`] and add an entry here. Other crates use [`System::register`]
+//! instead.
 
-use super::subject::{Judge, Subject};
+use super::target::{Checker, RunTarget};
 use crate::scenario::Scenario;
 use crate::systems::dual_primary::DualPrimaryCluster;
-use crate::systems::primary_backup::{Policy, PrimaryBackupCluster};
+use crate::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use crate::systems::quorum::QuorumCluster;
 #[cfg(feature = "openraft")]
-use crate::systems::raft::{Design, RaftCluster, node::Medium, service::Reads};
+use crate::systems::raft::{RaftCluster, RaftVariant, node::StorageMedium, service::ReadMode};
 use crate::systems::{Cluster, Deployment};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -15,166 +17,174 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, RwLock};
 
-/// What a system is.
-pub struct Record {
-    /// The name on the command line and in files.
+/// The name and factory of a system.
+pub struct SystemDescriptor {
+    /// The name used on the command line and in files.
     pub name: &'static str,
-    /// A fresh cluster of it.
-    pub make: &'static (dyn Fn(&Scenario, &Deployment) -> Made + Sync),
-    /// The system whose promises it makes, if not its own: what a scenario expects of that one holds for it.
-    pub promises_as: Option<&'static str>,
-    /// Its nodes are processes of a program.
-    pub program: Option<Program>,
+    /// Creates a new instance.
+    pub factory: &'static (dyn Fn(&Scenario, &Deployment) -> SystemInstance + Sync),
+    /// The system whose scenario expectations this one inherits, if any.
+    pub expectations_from: Option<&'static str>,
+    /// Information about the external program, if the nodes are processes.
+    pub program: Option<ExternalProgram>,
 }
 
-/// What is known of a system whose nodes are processes of a program.
-pub struct Program {
-    /// Whether a run is a function of its seed. Not so where the program goes by its own clock.
-    pub repeats: bool,
-    /// Starts it once: otherwise every run would only show that all nodes crash.
-    pub starts: &'static (dyn Fn() -> Result<(), SystemError> + Sync),
+/// The properties of a system whose nodes are processes of an external program.
+pub struct ExternalProgram {
+    /// Whether a run depends only on its seed. This is `false` if the program uses its own clock.
+    pub is_deterministic: bool,
+    /// Verifies that the program starts. Without this check, every run would only report that all nodes crashed.
+    pub check_starts: &'static (dyn Fn() -> Result<(), SystemError> + Sync),
 }
 
-/// A fresh cluster, and what judges its history if it is not a key-value store.
-pub struct Made {
+/// A new cluster and an optional checker for its history.
+pub struct SystemInstance {
     /// The cluster.
     pub cluster: Arc<dyn Cluster>,
-    /// See [`Subject::object`].
-    pub object: Option<Arc<dyn Judge>>,
+    /// See [`RunTarget::checker`].
+    pub checker: Option<Arc<dyn Checker>>,
 }
 
-impl<C: Cluster + 'static> From<C> for Made {
-    fn from(cluster: C) -> Made {
-        // Not `Arc::new`: a cluster is not shared among threads.
-        Made { cluster: Arc::from(Box::new(cluster) as Box<dyn Cluster>), object: None }
+impl<C: Cluster + 'static> From<C> for SystemInstance {
+    fn from(cluster: C) -> SystemInstance {
+        // Avoid `Arc::new`, which clippy flags because a cluster is not `Send` or `Sync`.
+        SystemInstance { cluster: Arc::from(Box::new(cluster) as Box<dyn Cluster>), checker: None }
     }
 }
 
-/// A system under test; compared, ordered and written by its name.
+/// A system under test. Systems are compared, ordered and serialized by name.
 #[derive(Clone, Copy)]
-pub struct System(&'static Record);
+pub struct System(&'static SystemDescriptor);
 
-/// Each line: the constant with its documentation, the name, the feature that it needs, what makes a cluster of it, and whose
-/// promises it makes.
+/// Defines the built-in systems. Each entry has a documented constant, a name, an optional feature, a factory, and
+/// optionally the system whose expectations it inherits.
 macro_rules! systems {
-    ($($(#[$what:meta])* $system:ident = $name:literal $(if $feature:tt)?, $make:expr $(, as $promises:literal)?;)*) => {
+    ($($(#[$attr:meta])* $system:ident = $name:literal $(if $feature:tt)?, $make:expr $(, as $parent:literal)?;)*) => {
         impl System {
-            $($(#[$what])* $(#[cfg(feature = $feature)])? pub const $system: System = System(&Record {
+            $($(#[$attr])* $(#[cfg(feature = $feature)])? pub const $system: System = System(&SystemDescriptor {
                 name: $name,
-                make: &|_, deployment| $make(deployment).into(),
-                promises_as: [$(Some($promises),)? None][0],
+                factory: &|_, deployment| $make(deployment).into(),
+                expectations_from: [$(Some($parent),)? None][0],
                 program: None,
             });)*
         }
 
-        const OWN: &[System] = &[$($(#[cfg(feature = $feature)])? System::$system),*];
+        const BUILT_IN: &[System] = &[$($(#[cfg(feature = $feature)])? System::$system),*];
     };
 }
 
 systems! {
-    /// The replicated store on openraft.
-    RAFT = "raft" if "openraft", |deployment| RaftCluster::new(deployment, Design::default());
-    /// The same, but every node answers reads from its own state, which may be stale.
+    /// The key-value store replicated with openraft.
+    RAFT = "raft" if "openraft", |deployment| RaftCluster::new(deployment, RaftVariant::default());
+    /// Like `raft`, but every node serves reads from its local state, which may be stale.
     RAFT_LOCAL_READS = "raft-local-reads" if "openraft",
-        |deployment| RaftCluster::new(deployment, Design { reads: Reads::Local, ..Design::default() });
-    /// Two primaries that take each other's place.
+        |deployment| RaftCluster::new(deployment, RaftVariant { read_mode: ReadMode::Local, ..RaftVariant::default() });
+    /// Two primaries, each of which takes over the other's keys when it loses contact.
     DUAL_PRIMARY = "dual-primary", DualPrimaryCluster::new;
-    /// The replicated store on openraft, kept in memory that outlives the process: the difference to `raft` is the cost of
-    /// disks.
+    /// Like `raft`, but stored in memory that survives restarts. Comparing the two shows the cost of disk I/O.
     RAFT_MEMORY = "raft-memory" if "openraft",
-        |deployment| RaftCluster::new(deployment, Design { medium: Medium::Memory, ..Design::default() }), as "raft";
-    /// A primary that acknowledges at once and ships afterwards; the next node takes over from a silent one.
+        |deployment| RaftCluster::new(deployment, RaftVariant { medium: StorageMedium::Memory, ..RaftVariant::default() }), as "raft";
+    /// Primary-backup with asynchronous replication. The next node takes over if the primary stops responding.
     PRIMARY_BACKUP_ASYNC = "primary-backup-async",
-        |deployment| PrimaryBackupCluster::new(deployment, Policy::Asynchronous);
-    /// A primary that acknowledges what every backup has; no node takes over.
+        |deployment| PrimaryBackupCluster::new(deployment, ReplicationPolicy::Asynchronous);
+    /// Primary-backup with synchronous replication to every backup, and no failover.
     PRIMARY_BACKUP_SYNC = "primary-backup-sync",
-        |deployment| PrimaryBackupCluster::new(deployment, Policy::Synchronous);
-    /// A primary that holds a lease of a majority: safe as long as all clocks run at one rate.
-    LEASE = "lease", |deployment| PrimaryBackupCluster::new(deployment, Policy::Lease);
-    /// No primary: any node reads and writes overlapping quorums.
+        |deployment| PrimaryBackupCluster::new(deployment, ReplicationPolicy::Synchronous);
+    /// A leader that holds a lease granted by a majority. Safe only if all clocks run at the same rate.
+    LEASE = "lease", |deployment| PrimaryBackupCluster::new(deployment, ReplicationPolicy::Lease);
+    /// Leaderless replication, in which any node reads and writes overlapping quorums.
     QUORUM = "quorum", QuorumCluster::new;
 }
 
-/// What other crates have registered.
-struct Registered {
+/// The systems registered by other crates.
+struct Registry {
     systems: Vec<System>,
-    by_command: Option<ByCommand>,
+    program_resolver: Option<ProgramResolver>,
 }
 
-/// The system that a name with a command line in it stands for; `None`: it is no such name.
-pub(crate) type ByCommand = fn(&str) -> Option<Result<System, SystemError>>;
+/// Resolves a name that contains a command line to a system. Returns `None` for other names.
+pub(crate) type ProgramResolver = fn(&str) -> Option<Result<System, SystemError>>;
 
-static REGISTERED: RwLock<Registered> = RwLock::new(Registered { systems: Vec::new(), by_command: None });
+static REGISTRY: RwLock<Registry> = RwLock::new(Registry { systems: Vec::new(), program_resolver: None });
 
-fn registered<T>(read: impl FnOnce(&Registered) -> T) -> T {
-    read(&REGISTERED.read().expect("nothing panics while it registers"))
+fn with_registry<T>(read: impl FnOnce(&Registry) -> T) -> T {
+    read(&REGISTRY.read().expect("the registry lock should not be poisoned"))
 }
 
 impl System {
-    /// A system of another crate.
-    pub const fn new(record: &'static Record) -> System {
-        System(record)
+    /// Creates a system from its descriptor.
+    pub const fn new(descriptor: &'static SystemDescriptor) -> System {
+        System(descriptor)
     }
 
-    /// Makes these systems known by their names, to commands, files and tests. Those that are known already stay.
+    /// Registers `systems` so that commands, files and tests can refer to them by name. Names that are already
+    /// registered are skipped.
+    ///
+    /// # Panics
+    /// Panics if the registry lock is poisoned.
     pub fn register(systems: impl IntoIterator<Item = System>) {
-        let mut registered = REGISTERED.write().expect("nothing panics while it registers");
+        let mut registry = REGISTRY.write().expect("the registry lock should not be poisoned");
         for system in systems {
-            if !OWN.iter().chain(&registered.systems).any(|known| *known == system) {
-                registered.systems.push(system);
+            if !BUILT_IN.iter().chain(&registry.systems).any(|known| *known == system) {
+                registry.systems.push(system);
             }
         }
     }
 
-    /// Makes names known that start programs.
-    pub fn register_programs(by_command: ByCommand) {
-        REGISTERED.write().expect("nothing panics while it registers").by_command = Some(by_command);
+    /// Registers the resolver for system names that start external programs.
+    ///
+    /// # Panics
+    /// Panics if the registry lock is poisoned.
+    pub fn register_program_resolver(resolver: ProgramResolver) {
+        REGISTRY.write().expect("the registry lock should not be poisoned").program_resolver = Some(resolver);
     }
 
-    /// Every system that is known, those of this crate first.
+    /// Returns all registered systems, starting with the built-in ones.
     pub fn all() -> Vec<System> {
-        registered(|registered| OWN.iter().chain(&registered.systems).copied().collect())
+        with_registry(|registry| BUILT_IN.iter().chain(&registry.systems).copied().collect())
     }
 
-    /// The names of all systems.
+    /// Returns the names of all registered systems.
     pub fn names() -> Vec<&'static str> {
         System::all().into_iter().map(System::name).collect()
     }
 
-    /// The system of this name, which may be a program's command line: the name must come from whoever may start
-    /// programs here, and from nobody else. [`str::parse`] knows no programs.
+    /// Looks up a system by name. The name may contain a command line.
+    ///
+    /// Pass only trusted input, because running the system executes that command. [`str::parse`] does not accept
+    /// command lines.
     ///
     /// # Errors
-    /// If there is no such system, or the command line is invalid.
-    pub fn named(name: &str) -> Result<System, SystemError> {
-        let program = registered(|registered| registered.by_command).and_then(|by_command| by_command(name));
+    /// Returns an error if there is no such system or the command line is invalid.
+    pub fn from_trusted_name(name: &str) -> Result<System, SystemError> {
+        let program = with_registry(|registry| registry.program_resolver).and_then(|resolver| resolver(name));
         program.unwrap_or_else(|| name.parse())
     }
 
-    /// The name on the command line and in files.
+    /// Returns the name used on the command line and in files.
     pub fn name(self) -> &'static str {
         self.0.name
     }
 
-    /// The name of the system whose promises it makes, so that what a scenario expects of that one holds for it.
-    pub fn promises_as(self) -> &'static str {
-        self.0.promises_as.unwrap_or(self.0.name)
+    /// Returns the name of the system whose scenario expectations apply to this one. Defaults to its own name.
+    pub fn expectations_from(self) -> &'static str {
+        self.0.expectations_from.unwrap_or(self.0.name)
     }
 
-    /// What is known of its program, if its nodes are processes.
-    pub fn program(self) -> Option<&'static Program> {
+    /// Returns information about the external program, if the nodes are processes.
+    pub fn program(self) -> Option<&'static ExternalProgram> {
         self.0.program.as_ref()
     }
 
-    /// Whether a run is a function of its seed.
-    pub fn repeats(self) -> bool {
-        self.program().is_none_or(|program| program.repeats)
+    /// Returns `true` if a run depends only on its seed.
+    pub fn is_deterministic(self) -> bool {
+        self.program().is_none_or(|program| program.is_deterministic)
     }
 
-    /// A fresh cluster, ready for one run of a scenario.
-    pub fn subject(self, scenario: &Scenario, deployment: &Deployment) -> Subject {
-        let Made { cluster, object } = (self.0.make)(scenario, deployment);
-        Subject { name: self.name().to_owned(), cluster, object }
+    /// Creates a new cluster for one run of `scenario`.
+    pub fn instantiate(self, scenario: &Scenario, deployment: &Deployment) -> RunTarget {
+        let SystemInstance { cluster, checker } = (self.0.factory)(scenario, deployment);
+        RunTarget { name: self.name().to_owned(), cluster, checker }
     }
 }
 
@@ -228,14 +238,14 @@ impl<'de> Deserialize<'de> for System {
 #[non_exhaustive]
 pub enum SystemError {
     /// No system has this name.
-    #[error("unknown system `{0}`; the systems are {names}", names = System::names().join(", "))]
+    #[error("unknown system `{0}`; expected one of {names}", names = System::names().join(", "))]
     Unknown(String),
-    /// The name is that of a program, but its service or command line is invalid for this reason.
+    /// The name refers to an external program, but its service or command line is invalid.
     #[error("{0}")]
     InvalidProgram(String),
-    /// The program does not start, for this reason.
+    /// The external program failed to start.
     #[error("{0}")]
-    DoesNotStart(String),
+    StartFailed(String),
 }
 
 impl FromStr for System {

@@ -1,4 +1,5 @@
-//! Scenarios: the built-in ones from `sims/`, and loading one by name or path. `docs/FAULTS.md` describes the file format.
+//! The built-in scenarios from `sims/`, and loading of scenarios by name or path. See `docs/FAULTS.md` for the file
+//! format.
 
 #[doc(hidden)]
 pub use schism_scenario::*;
@@ -13,8 +14,8 @@ macro_rules! embed {
     };
 }
 
-/// The embedded scenarios as (name, TOML text), in the order in which to teach them.
-pub fn embedded() -> &'static [(&'static str, &'static str)] {
+/// Returns the built-in scenarios as (name, TOML source) pairs, in teaching order.
+pub fn built_in_sources() -> &'static [(&'static str, &'static str)] {
     embed![
         "seat-14c",
         "split-brain",
@@ -45,55 +46,60 @@ pub fn embedded() -> &'static [(&'static str, &'static str)] {
     ]
 }
 
-/// The embedded scenarios, read: what `schism list` shows.
+/// Returns all built-in scenarios.
 ///
 /// # Panics
-/// Never in a build that passed its tests: each embedded file is read by one.
-pub fn catalogue() -> Vec<Scenario> {
-    embedded().iter().map(read).collect()
+/// Panics if a built-in scenario is invalid, which the test suite rules out.
+pub fn built_in_scenarios() -> Vec<Scenario> {
+    built_in_sources().iter().map(parse_built_in).collect()
 }
 
-fn read((name, text): &(&str, &str)) -> Scenario {
-    Scenario::parse(&format!("sims/{name}.toml"), text).expect("an embedded scenario is sound")
+fn parse_built_in((name, text): &(&str, &str)) -> Scenario {
+    Scenario::parse(&format!("sims/{name}.toml"), text).expect("built-in scenarios should be valid")
 }
 
-/// The scenario embedded under this name.
+/// Returns the built-in scenario called `name`, if there is one.
 ///
 /// # Panics
-/// As [`catalogue`].
-pub fn find(name: &str) -> Option<Scenario> {
-    embedded().iter().find(|(known, _)| *known == name).map(read)
+/// Panics if the built-in scenario is invalid, which the test suite rules out.
+pub fn find_built_in(name: &str) -> Option<Scenario> {
+    built_in_sources().iter().find(|(known, _)| *known == name).map(parse_built_in)
 }
 
-/// The scenario embedded under this name, or else the one in the file at this path.
+/// Loads the built-in scenario with the given name, or else the scenario file at the given path.
 ///
 /// # Errors
-/// If there is neither, or the file cannot be used.
+/// Returns an error if neither exists, or if the file is unreadable or invalid.
 pub fn load(name_or_path: &str) -> Result<Scenario, ScenarioError> {
-    load_for(name_or_path, None)
+    load_for_systems(name_or_path, None)
 }
 
-/// As [`load`]; but expectations and recordings of a file may name only these systems.
+/// Like [`load`], but restricts the systems that a file's expectations and recordings may name to `systems`.
 ///
 /// # Errors
-/// As [`load`], and if another system is named.
-pub fn load_for(name_or_path: &str, systems: Option<&[&str]>) -> Result<Scenario, ScenarioError> {
-    if let Some((name, text)) = embedded().iter().find(|(name, _)| *name == name_or_path) {
-        // Some expect something of systems that are registered by other crates.
+/// Returns an error if [`load`] would, or if the file names another system.
+pub fn load_for_systems(name_or_path: &str, systems: Option<&[&str]>) -> Result<Scenario, ScenarioError> {
+    if let Some((name, text)) = built_in_sources().iter().find(|(name, _)| *name == name_or_path) {
+        // Do not restrict systems here, because some built-in scenarios name systems that other crates register.
         return Scenario::parse(&format!("sims/{name}.toml"), text);
     }
-    let names: Vec<&str> = embedded().iter().map(|(name, _)| *name).collect();
+    let names: Vec<&str> = built_in_sources().iter().map(|(name, _)| *name).collect();
     if !Path::new(name_or_path).exists() {
-        let problem = "there is neither a scenario of this name nor such a file".to_string();
-        return Err(ScenarioError::without_text(name_or_path, problem, suggest::allowed(name_or_path, names)));
+        let problem = "no such scenario or file".to_string();
+        return Err(ScenarioError::without_location(
+            name_or_path,
+            problem,
+            suggest::allowed_names_help(name_or_path, names),
+        ));
     }
-    let text = bounds::read(Path::new(name_or_path)).map_err(|error| {
-        let help = "give a file of UTF-8 text, or the name of a scenario".to_string();
-        ScenarioError::without_text(name_or_path, format!("it cannot be read: {error}"), help)
+    let text = limits::read_limited(Path::new(name_or_path)).map_err(|error| {
+        let help = "specify a UTF-8 text file or the name of a built-in scenario".to_string();
+        ScenarioError::without_location(name_or_path, format!("cannot read the file: {error}"), help)
     })?;
-    // Copies of our own files expect something of systems that other crates register.
-    let ours: Vec<String> = catalogue().into_iter().flat_map(|scenario| scenario.expect.into_keys()).collect();
-    let known =
-        systems.map(|systems| systems.iter().copied().chain(ours.iter().map(String::as_str)).collect::<Vec<_>>());
-    Scenario::parse_for(name_or_path, &text, known.as_deref())
+    // Also allow the systems that built-in scenarios name, so that copies of those files are accepted.
+    let built_in_systems: Vec<String> =
+        built_in_scenarios().into_iter().flat_map(|scenario| scenario.expect.into_keys()).collect();
+    let known = systems
+        .map(|systems| systems.iter().copied().chain(built_in_systems.iter().map(String::as_str)).collect::<Vec<_>>());
+    Scenario::parse_for_systems(name_or_path, &text, known.as_deref())
 }

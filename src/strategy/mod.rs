@@ -1,8 +1,9 @@
-//! [proptest](mod@proptest) strategies for fault schedules, and helpers for properties of runs. Requires the feature `proptest`.
+//! [proptest](mod@proptest) strategies for fault schedules, and helpers for property tests. Requires the `proptest`
+//! feature.
 //!
-//! Each strategy takes the scenario in which its faults will run, and generates a fault that fits the scenario's hosts and
-//! duration. A fault lasts between the shortest election timeout and four times the longest. It shrinks towards an earlier start,
-//! a shorter duration and lower rates.
+//! Each strategy generates a fault that is valid for the hosts and duration of the given scenario. A fault lasts
+//! between the minimum election timeout and four times the maximum. It shrinks towards an earlier start, a shorter
+//! duration and lower rates.
 //!
 //! ```
 //! use proptest::prelude::*;
@@ -20,12 +21,15 @@
 //! ```
 //!
 //! # Panics
-//! The strategies for partitions panic if the scenario has fewer than two nodes; [`site_partition`], fewer than two sites.
+//! The partition strategies panic if the scenario has fewer than two nodes, and [`site_partition`] panics if it has
+//! fewer than two sites.
 
-use crate::fault::kinds::{Flapping, Hold, Isolate, Kill, Latency, MajoritiesRing, Messages, OneWay, Partition, Pause};
-use crate::fault::model::{Chaos, Fault, FaultKind, Target};
+use crate::fault::kinds::{
+    Crash, Flapping, Hold, Isolate, Latency, MajoritiesRing, Messages, OneWay, Partition, Pause,
+};
+use crate::fault::model::{Fault, FaultKind, MessageChaos, Target};
 use crate::report::recording;
-use crate::run::Run;
+use crate::run::CompletedRun;
 use crate::scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -33,59 +37,63 @@ use proptest::test_runner::{FileFailurePersistence, RngSeed, TestCaseResult, con
 use schism_viewer::Program;
 use std::path::Path;
 
-/// A partition of the nodes into two groups. Clients still reach every node.
+/// Generates a partition of the nodes into two groups. Clients can still reach every node.
 pub fn partition(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    timed(scenario, split(nodes(scenario)).prop_map(|(one, other)| Partition { groups: vec![one, other] }))
+    timed(scenario, split(nodes(scenario)).prop_map(|(first, second)| Partition { groups: vec![first, second] }))
 }
 
-/// A partition of the sites into two groups. Clients are on the side of their site.
+/// Generates a partition of the sites into two groups. Clients stay with their site.
 pub fn site_partition(scenario: &Scenario) -> BoxedStrategy<Fault> {
     let sites = scenario.sites.iter().map(|site| Target(site.name.clone())).collect();
-    timed(scenario, split(sites).prop_map(|(one, other)| Partition { groups: vec![one, other] }))
+    timed(scenario, split(sites).prop_map(|(first, second)| Partition { groups: vec![first, second] }))
 }
 
-/// An asymmetric partition: messages from one group of nodes to the other are dropped.
+/// Generates an asymmetric partition, which drops messages from one group of nodes to the other.
 pub fn one_way_partition(scenario: &Scenario) -> BoxedStrategy<Fault> {
     timed(scenario, split(nodes(scenario)).prop_map(|(from, to)| OneWay { from, to }))
 }
 
-/// A partition that separates the current leader from the other nodes, and possibly from the clients.
+/// Generates a partition that isolates the current leader from the other nodes, and possibly from the clients.
 pub fn leader_isolation(scenario: &Scenario) -> BoxedStrategy<Fault> {
     timed(scenario, any::<bool>().prop_map(|from_clients| Isolate { target: Target("@leader".into()), from_clients }))
 }
 
-/// Between 5 % and 50 % of all messages are delayed by up to 300 ms, so that later ones overtake them.
+/// Generates a fault that reorders 5% to 50% of messages by delaying them for up to 300 ms.
 pub fn reordering(scenario: &Scenario) -> BoxedStrategy<Fault> {
     let delays = (50_000..=500_000u32, 20..=300u64);
-    messages(scenario, delays.prop_map(|(reorder_ppm, reorder_ms)| Chaos { reorder_ppm, reorder_ms, ..Chaos::NONE }))
+    messages(
+        scenario,
+        delays.prop_map(|(reorder_ppm, reorder_ms)| MessageChaos { reorder_ppm, reorder_ms, ..MessageChaos::NONE }),
+    )
 }
 
-/// Between 5 % and 30 % of all messages are lost.
-pub fn loss(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    messages(scenario, (50_000..=300_000u32).prop_map(|loss_ppm| Chaos { loss_ppm, ..Chaos::NONE }))
+/// Generates a fault that drops 5% to 30% of messages.
+pub fn message_loss(scenario: &Scenario) -> BoxedStrategy<Fault> {
+    messages(scenario, (50_000..=300_000u32).prop_map(|loss_ppm| MessageChaos { loss_ppm, ..MessageChaos::NONE }))
 }
 
-/// Between 5 % and 30 % of all messages are delivered twice.
+/// Generates a fault that duplicates 5% to 30% of messages.
 pub fn duplication(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    let chaos = |duplicate_ppm| Chaos { duplicate_ppm, reorder_ms: 60, ..Chaos::NONE };
+    let chaos = |duplicate_ppm| MessageChaos { duplicate_ppm, reorder_ms: 60, ..MessageChaos::NONE };
     messages(scenario, (50_000..=300_000u32).prop_map(chaos))
 }
 
-/// A node crashes, and restarts from its disk when the fault ends.
+/// Generates a node crash. The node restarts from its disk when the fault ends.
 pub fn crash(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    timed(scenario, node_or_role(scenario).prop_map(|target| Kill { target }))
+    timed(scenario, node_or_role(scenario).prop_map(|target| Crash { target }))
 }
 
-/// A node's process is suspended, as in a long garbage collection.
+/// Generates a process pause, such as a long garbage collection.
 pub fn pause(scenario: &Scenario) -> BoxedStrategy<Fault> {
     timed(scenario, node_or_role(scenario).prop_map(|target| Pause { target }))
 }
 
-/// Any network or process fault: those of this module, and flapping, slow and held links, and overlapping majorities.
+/// Generates any network or process fault. In addition to the faults above, this includes flapping, slow and held
+/// links, and a majorities ring.
 pub fn any_fault(scenario: &Scenario) -> BoxedStrategy<Fault> {
     let groups = || split(nodes(scenario));
-    let flapping = (groups(), 200..900u64, 200..900u64).prop_map(|((one, other), down_ms, up_ms)| Flapping {
-        groups: vec![one, other],
+    let flapping = (groups(), 200..900u64, 200..900u64).prop_map(|((first, second), down_ms, up_ms)| Flapping {
+        groups: vec![first, second],
         down_ms,
         up_ms,
     });
@@ -95,7 +103,7 @@ pub fn any_fault(scenario: &Scenario) -> BoxedStrategy<Fault> {
         3 => partition(scenario),
         3 => one_way_partition(scenario),
         2 => leader_isolation(scenario),
-        2 => prop_oneof![loss(scenario), reordering(scenario), duplication(scenario)],
+        2 => prop_oneof![message_loss(scenario), reordering(scenario), duplication(scenario)],
         3 => crash(scenario),
         1 => pause(scenario),
         1 => timed(scenario, flapping),
@@ -106,17 +114,17 @@ pub fn any_fault(scenario: &Scenario) -> BoxedStrategy<Fault> {
     .boxed()
 }
 
-/// A configuration for properties of runs, with this many cases. proptest's environment variables, such as `PROPTEST_CASES` and
-/// `PROPTEST_RNG_SEED`, override it.
+/// Returns a proptest configuration that runs `cases` cases. Environment variables such as `PROPTEST_CASES` and
+/// `PROPTEST_RNG_SEED` override it.
 ///
-/// The seed is fixed, so a test gives the same result every time. Failures are persisted beside the test's source file. A test
-/// fails if it rejects more than one case for every two that pass (plus three, for very short runs).
+/// The seed is fixed, so results are reproducible. Failures are persisted next to the test's source file. A test fails
+/// if it rejects more than `cases / 2 + 3` cases.
 pub fn config(cases: u32) -> ProptestConfig {
     let mut config = contextualize_config(ProptestConfig {
         cases,
         rng_seed: RngSeed::Fixed(0),
         failure_persistence: Some(Box::new(FileFailurePersistence::WithSource("proptest-regressions"))),
-        // Each iteration is a whole run.
+        // Each shrink iteration is a full simulation.
         max_shrink_iters: 200,
         ..ProptestConfig::default()
     });
@@ -124,28 +132,30 @@ pub fn config(cases: u32) -> ProptestConfig {
     config
 }
 
-/// Rejects the case unless its run is conclusive. Call it after the assertions: a violation counts in any run.
+/// Rejects the test case if `run` is inconclusive. Call this after the assertions, because a violation counts even in
+/// an inconclusive run.
 ///
 /// # Errors
-/// [`TestCaseError::Reject`], with the reasons.
-pub fn assume_conclusive(run: &Run) -> TestCaseResult {
+/// Returns [`TestCaseError::Reject`] with the reasons if the run is inconclusive.
+pub fn assume_conclusive(run: &CompletedRun) -> TestCaseResult {
     match run.outcome.is_conclusive() {
         true => Ok(()),
         false => Err(TestCaseError::reject(run.outcome.inconclusive.join("; "))),
     }
 }
 
-/// Records `run` at `path`, and returns a failure with `message` and the command that replays the run. Shrinking overwrites the
-/// file, so it ends up holding the minimal case.
-pub fn failure(run: &Run, message: &str, path: &Path) -> TestCaseError {
+/// Saves `run` to `path`, and returns a failure with `message` and the command that replays the run.
+///
+/// Shrinking overwrites the file, so it ends up holding the minimal case.
+pub fn record_failure(run: &CompletedRun, message: &str, path: &Path) -> TestCaseError {
     let file = path.display();
-    TestCaseError::fail(match recording::save(run, path) {
+    TestCaseError::fail(match recording::save_run(run, path) {
         Ok(()) => format!("{message}\nreplay: `{} replay {file}`{}\n", Program::SCHISM, Program::SCHISM.install_hint()),
-        Err(error) => format!("{message}\nthe run could not be recorded in {file}: {error}"),
+        Err(error) => format!("{message}\ncannot save the run to {file}: {error}"),
     })
 }
 
-/// Gives a kind of fault a start and a duration within the scenario's load.
+/// Adds a start time and duration that lie within the scenario's workload.
 fn timed<K: Into<FaultKind>>(scenario: &Scenario, kind: impl Strategy<Value = K> + 'static) -> BoxedStrategy<Fault> {
     let timing = &scenario.timing;
     let (start_ms, end_ms) = (scenario.workload.start_ms, timing.duration_ms);
@@ -156,8 +166,8 @@ fn timed<K: Into<FaultKind>>(scenario: &Scenario, kind: impl Strategy<Value = K>
         .boxed()
 }
 
-/// A fault of single messages, on all links.
-fn messages(scenario: &Scenario, chaos: impl Strategy<Value = Chaos> + 'static) -> BoxedStrategy<Fault> {
+/// Generates a per-message fault on all links.
+fn messages(scenario: &Scenario, chaos: impl Strategy<Value = MessageChaos> + 'static) -> BoxedStrategy<Fault> {
     timed(scenario, chaos.prop_map(|chaos| Messages { from: vec![], to: vec![], kinds: vec![], chaos }))
 }
 
@@ -170,25 +180,25 @@ fn node_or_role(scenario: &Scenario) -> impl Strategy<Value = Target> + use<> {
     prop_oneof![select(nodes(scenario)), select(vec![Target("@leader".into()), Target("@follower".into())])]
 }
 
-/// Splits `targets` into two groups, neither of them empty.
+/// Splits `targets` into two non-empty groups.
 fn split(targets: Vec<Target>) -> impl Strategy<Value = (Vec<Target>, Vec<Target>)> {
-    assert!(targets.len() >= 2, "a partition needs two sides, and the scenario has only {targets:?}");
-    subsequence(targets.clone(), 1..targets.len()).prop_map(move |one| {
-        let other = targets.iter().filter(|target| !one.contains(target)).cloned().collect();
-        (one, other)
+    assert!(targets.len() >= 2, "a partition needs at least two targets, found {targets:?}");
+    subsequence(targets.clone(), 1..targets.len()).prop_map(move |first| {
+        let second = targets.iter().filter(|target| !first.contains(target)).cloned().collect();
+        (first, second)
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::catalogue;
+    use crate::scenario::built_in_scenarios;
 
     #[test]
-    fn generated_faults_are_valid_in_every_shipped_scenario() {
-        for base in catalogue() {
+    fn generated_faults_are_valid_in_every_built_in_scenario() {
+        for base in built_in_scenarios() {
             proptest!(config(50), |(faults in prop::collection::vec(any_fault(&base), 1..4))| {
-                let checked = Scenario { faults, ..base.clone() }.check();
+                let checked = Scenario { faults, ..base.clone() }.validate();
                 prop_assert!(checked.is_ok(), "{checked:?}");
             });
         }

@@ -1,15 +1,15 @@
-//! Many seeds on all cores, each isolated from the others.
+//! Runs many seeds in parallel, isolated from each other.
 //!
-//! A seed that panics or hangs costs that seed only: a panic is caught, a thread that overruns the
-//! watchdog is abandoned and replaced. A crash of the whole process (an abort, a stack overflow, no memory left) costs
-//! only one seed if the seeds run in child processes: a [`pool`] of [`worker`]s.
+//! A panic or hang affects only its own seed: panics are caught, and a thread that exceeds the timeout is abandoned and
+//! replaced. To also survive an abort, a stack overflow or memory exhaustion, run the seeds in child processes with a
+//! [`pool`] of [`worker`]s.
 
 pub mod pool;
-pub mod stderr;
+pub mod stderr_tail;
 pub mod worker;
 
 use crate::host::lock;
-use crate::rng::seeds::Seeds;
+use crate::rng::seeds::SeedRange;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -18,56 +18,56 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// How a sweep uses the machine.
+/// The concurrency and timeout settings of a sweep.
 #[derive(Debug, Clone, Copy)]
-pub struct Pool {
-    /// How many seeds run at once; at least one.
+pub struct SweepConfig {
+    /// The number of seeds to run in parallel. Must be at least 1.
     pub jobs: usize,
-    /// Wall-clock time after which a seed counts as hung.
-    pub watchdog: Duration,
+    /// The wall-clock time after which a seed is considered hung.
+    pub seed_timeout: Duration,
 }
 
-/// What became of one seed.
+/// The result of running one seed.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Fate<T> {
-    /// It ran to its end.
-    Done(T),
-    /// It panicked, with this message.
+pub enum SeedResult<T> {
+    /// The seed completed and returned this value.
+    Completed(T),
+    /// The seed panicked with this message.
     Panicked(String),
-    /// It overran the watchdog; its thread was abandoned.
+    /// The seed exceeded the timeout, and its thread was abandoned.
     Hung,
 }
 
-/// One worker's current seed, and whether the worker has been abandoned. Both are under one lock: a worker that
-/// ends just as its watchdog fires is either in time or abandoned, never both.
+/// A worker's current seed and whether the worker has been abandoned. One lock guards both, so a worker that finishes
+/// just as it times out is reported exactly once.
 #[derive(Default)]
-struct Slot {
+struct WorkerSlot {
     current: Option<(u64, Instant)>,
     abandoned: bool,
 }
 
-/// What a sweep is to do next.
+/// An instruction to continue or end a sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Next {
-    /// Go on.
-    GoOn,
-    /// Begin no further seed, and wait for those that run.
+pub enum SweepControl {
+    /// Continue with the next seed.
+    Continue,
+    /// Start no more seeds, and wait for the running ones.
     Finish,
-    /// End within a tenth of a second: what runs is abandoned.
+    /// Return within 100 ms, abandoning the running seeds.
     Stop,
 }
 
-/// The seeds that have not begun.
-struct Todo {
+/// The seeds that have not started yet.
+struct SeedQueue {
     seeds: Peekable<Box<dyn Iterator<Item = u64> + Send>>,
-    begun: u64,
+    started: u64,
     is_closed: bool,
 }
 
-impl Todo {
+impl SeedQueue {
     fn take(&mut self) -> Option<u64> {
         let seed = if self.is_closed { None } else { self.seeds.next() };
-        self.begun += u64::from(seed.is_some());
+        self.started += u64::from(seed.is_some());
         seed
     }
 
@@ -78,91 +78,96 @@ impl Todo {
 
 struct Shared<T, F> {
     job: F,
-    todo: Mutex<Todo>,
-    results: SyncSender<(u64, Fate<T>)>,
+    queue: Mutex<SeedQueue>,
+    results: SyncSender<(u64, SeedResult<T>)>,
 }
 
-/// Runs `job` for every seed, and hands each fate to `each` on the calling thread, in the order of the seeds.
+/// Runs `job` for every seed, and passes each result to `on_result` on the calling thread, in seed order.
 ///
-/// The job must own what it uses: a thread that hangs lives until the process ends.
-pub fn sweep<T, F>(seeds: Seeds, pool: &Pool, job: F, mut each: impl FnMut(u64, Fate<T>))
+/// The job must be `'static`, because a hung thread lives until the process exits.
+pub fn sweep<T, F>(seeds: SeedRange, config: &SweepConfig, job: F, mut on_result: impl FnMut(u64, SeedResult<T>))
 where
     T: Send + 'static,
     F: Fn(u64) -> T + Send + Sync + 'static,
 {
-    let mut waiting: BTreeMap<u64, Fate<T>> = BTreeMap::new();
+    let mut waiting: BTreeMap<u64, SeedResult<T>> = BTreeMap::new();
     let mut due = seeds.iter().start;
-    sweep_as_they_end(seeds.iter(), pool, job, &|| Next::GoOn, |seed, fate| {
-        waiting.insert(seed, fate);
-        while let Some(fate) = waiting.remove(&due) {
-            each(due, fate);
+    sweep_unordered(seeds.iter(), config, job, &|| SweepControl::Continue, |seed, result| {
+        waiting.insert(seed, result);
+        while let Some(result) = waiting.remove(&due) {
+            on_result(due, result);
             due += 1;
         }
-        Next::GoOn
+        SweepControl::Continue
     });
 }
 
-/// As [`sweep`], but in the order in which the seeds end: no seed waits for a slower one before it.
+/// Like [`sweep`], but reports results in completion order.
 ///
-/// `outside` is asked ten times a second what to do next, `each` answers that for every seed. Once one of them said
-/// [`Next::Finish`] or [`Next::Stop`], only the latter can change that. Every seed that had ended has been handed to `each`,
-/// unless that stopped the sweep.
-pub fn sweep_as_they_end<T, F>(
+/// `poll_control` is called at least ten times per second, and `on_result` once per seed. Either can end the sweep.
+/// After [`SweepControl::Finish`], only [`SweepControl::Stop`] has any further effect. Every completed seed is passed
+/// to `on_result`, unless `on_result` itself stops the sweep.
+pub fn sweep_unordered<T, F>(
     seeds: impl Iterator<Item = u64> + Send + 'static,
-    pool: &Pool,
+    config: &SweepConfig,
     job: F,
-    outside: &dyn Fn() -> Next,
-    mut each: impl FnMut(u64, Fate<T>) -> Next,
+    poll_control: &dyn Fn() -> SweepControl,
+    mut on_result: impl FnMut(u64, SeedResult<T>) -> SweepControl,
 ) where
     T: Send + 'static,
     F: Fn(u64) -> T + Send + Sync + 'static,
 {
-    let jobs = seeds.size_hint().1.map_or(pool.jobs, |most| pool.jobs.min(most)).max(1);
-    // Without room: a worker begins its next seed when the last one is being handed to `each`, so that few begin in vain.
+    let jobs = seeds.size_hint().1.map_or(config.jobs, |max| config.jobs.min(max)).max(1);
+    // Use a rendezvous channel, so that a worker starts its next seed only once its last result is received. This
+    // limits wasted work when the sweep stops.
     let (results, receiver) = sync_channel(0);
     let seeds: Box<dyn Iterator<Item = u64> + Send> = Box::new(seeds);
-    let todo = Mutex::new(Todo { seeds: seeds.peekable(), begun: 0, is_closed: false });
-    let shared = Arc::new(Shared { job, todo, results });
-    let mut slots: Vec<Arc<Mutex<Slot>>> = (0..jobs).map(|_| spawn(&shared)).collect();
-    // Often enough to notice a hang within a quarter of the watchdog's time, and a request to stop at once.
-    let patience = (pool.watchdog / 4).clamp(Duration::from_millis(1), Duration::from_millis(100));
-    let mut ended_so_far = 0;
+    let queue = Mutex::new(SeedQueue { seeds: seeds.peekable(), started: 0, is_closed: false });
+    let shared = Arc::new(Shared { job, queue, results });
+    let mut slots: Vec<Arc<Mutex<WorkerSlot>>> = (0..jobs).map(|_| spawn(&shared)).collect();
+    // Poll often enough to detect a hang within a quarter of the timeout, and to stop promptly.
+    let poll_interval = (config.seed_timeout / 4).clamp(Duration::from_millis(1), Duration::from_millis(100));
+    let mut completed_count = 0;
     loop {
-        let next = outside();
+        let next = poll_control();
         let is_over = {
-            let mut todo = lock(&shared.todo);
-            todo.is_closed |= next != Next::GoOn;
-            todo.is_empty() && todo.begun == ended_so_far
+            let mut queue = lock(&shared.queue);
+            queue.is_closed |= next != SweepControl::Continue;
+            queue.is_empty() && queue.started == completed_count
         };
         if is_over {
             return;
         }
-        let mut ended = Vec::new();
-        if next == Next::Stop {
-            ended.extend(receiver.try_iter());
+        let mut completed = Vec::new();
+        if next == SweepControl::Stop {
+            completed.extend(receiver.try_iter());
         } else {
-            ended.extend(receiver.recv_timeout(patience));
+            completed.extend(receiver.recv_timeout(poll_interval));
         }
-        ended.extend(abandon(&mut slots, pool, &shared));
-        for (seed, fate) in ended {
-            ended_so_far += 1;
-            match each(seed, fate) {
-                Next::GoOn => {}
-                Next::Finish => lock(&shared.todo).is_closed = true,
-                Next::Stop => {
-                    lock(&shared.todo).is_closed = true;
+        completed.extend(replace_hung_workers(&mut slots, config, &shared));
+        for (seed, result) in completed {
+            completed_count += 1;
+            match on_result(seed, result) {
+                SweepControl::Continue => {}
+                SweepControl::Finish => lock(&shared.queue).is_closed = true,
+                SweepControl::Stop => {
+                    lock(&shared.queue).is_closed = true;
                     return;
                 }
             }
         }
-        if next == Next::Stop {
+        if next == SweepControl::Stop {
             return;
         }
     }
 }
 
-/// Replaces the workers that overran the watchdog, and returns the seeds on which they hang.
-fn abandon<T, F>(slots: &mut [Arc<Mutex<Slot>>], pool: &Pool, shared: &Arc<Shared<T, F>>) -> Vec<(u64, Fate<T>)>
+/// Replaces the workers that exceeded the timeout, and returns their seeds.
+fn replace_hung_workers<T, F>(
+    slots: &mut [Arc<Mutex<WorkerSlot>>],
+    config: &SweepConfig,
+    shared: &Arc<Shared<T, F>>,
+) -> Vec<(u64, SeedResult<T>)>
 where
     T: Send + 'static,
     F: Fn(u64) -> T + Send + Sync + 'static,
@@ -171,37 +176,37 @@ where
     for slot in slots {
         let late = {
             let mut slot = lock(slot);
-            let late = slot.current.filter(|(_, started)| started.elapsed() > pool.watchdog);
+            let late = slot.current.filter(|(_, started)| started.elapsed() > config.seed_timeout);
             slot.abandoned |= late.is_some();
             late
         };
         if let Some((seed, _)) = late {
-            hung.push((seed, Fate::Hung));
+            hung.push((seed, SeedResult::Hung));
             *slot = spawn(shared);
         }
     }
     hung
 }
 
-fn spawn<T, F>(shared: &Arc<Shared<T, F>>) -> Arc<Mutex<Slot>>
+fn spawn<T, F>(shared: &Arc<Shared<T, F>>) -> Arc<Mutex<WorkerSlot>>
 where
     T: Send + 'static,
     F: Fn(u64) -> T + Send + Sync + 'static,
 {
-    let slot = Arc::new(Mutex::new(Slot::default()));
+    let slot = Arc::new(Mutex::new(WorkerSlot::default()));
     let (shared, own) = (Arc::clone(shared), Arc::clone(&slot));
-    std::thread::spawn(move || work(&shared, &own));
+    std::thread::spawn(move || run_worker(&shared, &own));
     slot
 }
 
-fn work<T, F: Fn(u64) -> T>(shared: &Shared<T, F>, slot: &Mutex<Slot>) {
+fn run_worker<T, F: Fn(u64) -> T>(shared: &Shared<T, F>, slot: &Mutex<WorkerSlot>) {
     loop {
-        let Some(seed) = lock(&shared.todo).take() else { return };
+        let Some(seed) = lock(&shared.queue).take() else { return };
         lock(slot).current = Some((seed, Instant::now()));
-        // The job only sees its seed and its own captures, so state that a panic leaves broken is never reused.
+        // The job sees only its seed and its own captures, so state left inconsistent by a panic is never reused.
         let fate = match catch_unwind(AssertUnwindSafe(|| (shared.job)(seed))) {
-            Ok(result) => Fate::Done(result),
-            Err(payload) => Fate::Panicked(said(payload.as_ref())),
+            Ok(result) => SeedResult::Completed(result),
+            Err(payload) => SeedResult::Panicked(panic_message(payload.as_ref())),
         };
         {
             let mut slot = lock(slot);
@@ -216,8 +221,8 @@ fn work<T, F: Fn(u64) -> T>(shared: &Shared<T, F>, slot: &Mutex<Slot>) {
     }
 }
 
-/// The message of a panic.
-pub fn said(payload: &(dyn Any + Send)) -> String {
+/// Extracts the message from a panic payload.
+pub fn panic_message(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<&str>().map(|text| (*text).to_string());
     text.or_else(|| payload.downcast_ref::<String>().cloned()).unwrap_or_else(|| "panicked without a message".into())
 }
@@ -226,33 +231,33 @@ pub fn said(payload: &(dyn Any + Send)) -> String {
 mod tests {
     use super::*;
 
-    const PATIENT: Pool = Pool { jobs: 4, watchdog: Duration::from_secs(60) };
+    const LONG_TIMEOUT: SweepConfig = SweepConfig { jobs: 4, seed_timeout: Duration::from_secs(60) };
 
-    fn fates<T: Send + 'static>(
-        seeds: Seeds,
-        pool: &Pool,
+    fn collect_results<T: Send + 'static>(
+        seeds: SeedRange,
+        config: &SweepConfig,
         job: impl Fn(u64) -> T + Send + Sync + 'static,
-    ) -> Vec<(u64, Fate<T>)> {
-        let mut fates = Vec::new();
-        sweep(seeds, pool, job, |seed, fate| fates.push((seed, fate)));
-        fates
+    ) -> Vec<(u64, SeedResult<T>)> {
+        let mut results = Vec::new();
+        sweep(seeds, config, job, |seed, result| results.push((seed, result)));
+        results
     }
 
     #[test]
-    fn every_seed_comes_out_once_and_in_order() {
-        let seeds = Seeds::new(5, 105).unwrap();
-        let found = fates(seeds, &PATIENT, |seed| {
+    fn every_seed_is_reported_once_in_order() {
+        let seeds = SeedRange::new(5, 105).unwrap();
+        let found = collect_results(seeds, &LONG_TIMEOUT, |seed| {
             // The first seeds take longest, so that completion order is not seed order.
             std::thread::sleep(Duration::from_micros((110 - seed) * 20));
             seed * 2
         });
-        let expected: Vec<_> = seeds.iter().map(|seed| (seed, Fate::Done(seed * 2))).collect();
+        let expected: Vec<_> = seeds.iter().map(|seed| (seed, SeedResult::Completed(seed * 2))).collect();
         assert_eq!(found, expected);
     }
 
     #[test]
-    fn a_seed_that_ends_is_told_before_a_slower_one_before_it() {
-        let pool = Pool { jobs: 2, ..PATIENT };
+    fn unordered_sweep_does_not_wait_for_slower_seeds() {
+        let config = SweepConfig { jobs: 2, ..LONG_TIMEOUT };
         let mut ended = Vec::new();
         let (release, gate) = std::sync::mpsc::channel::<()>();
         let gate = Mutex::new(gate);
@@ -261,76 +266,77 @@ mod tests {
                 lock(&gate).recv().unwrap()
             }
         };
-        sweep_as_they_end(0..3, &pool, job, &|| Next::GoOn, |seed, _| {
+        sweep_unordered(0..3, &config, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
             if ended.len() == 2 {
                 release.send(()).unwrap();
             }
-            Next::GoOn
+            SweepControl::Continue
         });
         assert_eq!(ended.last(), Some(&0));
         assert_eq!(ended.len(), 3);
     }
 
     #[test]
-    fn a_sweep_that_is_stopped_keeps_what_had_ended() {
+    fn stopped_sweep_reports_completed_seeds() {
         let ended = std::cell::Cell::new(0);
         let job = |seed| {
             if seed > 3 {
                 std::thread::sleep(Duration::from_secs(3600))
             }
         };
-        let outside = || if ended.get() == 4 { Next::Stop } else { Next::GoOn };
-        sweep_as_they_end(0..1000, &PATIENT, job, &outside, |_, fate| {
-            assert_eq!(fate, Fate::Done(()));
+        let poll_control = || if ended.get() == 4 { SweepControl::Stop } else { SweepControl::Continue };
+        sweep_unordered(0..1000, &LONG_TIMEOUT, job, &poll_control, |_, result| {
+            assert_eq!(result, SeedResult::Completed(()));
             ended.set(ended.get() + 1);
-            Next::GoOn
+            SweepControl::Continue
         });
         assert_eq!(ended.get(), 4);
     }
 
     #[test]
-    fn a_sweep_that_finishes_begins_no_seed_and_drops_none() {
-        let begun = Arc::new(Mutex::new(Vec::new()));
+    fn finishing_sweep_starts_no_new_seeds_and_drops_none() {
+        let started = Arc::new(Mutex::new(Vec::new()));
         let mut ended = Vec::new();
-        let note = begun.clone();
+        let log = started.clone();
         let job = move |seed| {
-            lock(&note).push(seed);
+            lock(&log).push(seed);
             std::thread::sleep(Duration::from_millis(seed));
         };
-        sweep_as_they_end((10..).step_by(3), &PATIENT, job, &|| Next::GoOn, |seed, _| {
+        sweep_unordered((10..).step_by(3), &LONG_TIMEOUT, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
-            if ended.len() == 6 { Next::Finish } else { Next::GoOn }
+            if ended.len() == 6 { SweepControl::Finish } else { SweepControl::Continue }
         });
         ended.sort_unstable();
-        lock(&begun).sort_unstable();
-        assert_eq!(ended, *lock(&begun));
-        assert!((6..=6 + PATIENT.jobs).contains(&ended.len()), "{ended:?}");
+        lock(&started).sort_unstable();
+        assert_eq!(ended, *lock(&started));
+        assert!((6..=6 + LONG_TIMEOUT.jobs).contains(&ended.len()), "{ended:?}");
     }
 
     #[test]
-    fn the_last_of_all_seeds_is_the_last() {
-        let seeds = Seeds::new(u64::MAX - 3, u64::MAX).unwrap();
-        assert_eq!(fates(seeds, &PATIENT, |_| ()).len(), 3);
+    fn sweep_handles_the_end_of_the_seed_range() {
+        let seeds = SeedRange::new(u64::MAX - 3, u64::MAX).unwrap();
+        assert_eq!(collect_results(seeds, &LONG_TIMEOUT, |_| ()).len(), 3);
     }
 
     #[test]
-    fn a_panic_is_its_own_seeds_alone() {
-        let found = fates(Seeds::first(10), &PATIENT, |seed| assert!(seed != 3, "seed {seed} broke"));
-        assert_eq!(found[3], (3, Fate::Panicked("seed 3 broke".into())));
-        assert_eq!(found.iter().filter(|(_, fate)| *fate == Fate::Done(())).count(), 9);
+    fn panic_affects_only_its_own_seed() {
+        let found =
+            collect_results(SeedRange::first(10), &LONG_TIMEOUT, |seed| assert!(seed != 3, "seed {seed} broke"));
+        assert_eq!(found[3], (3, SeedResult::Panicked("seed 3 broke".into())));
+        assert_eq!(found.iter().filter(|(_, result)| *result == SeedResult::Completed(())).count(), 9);
     }
 
     #[test]
-    fn a_hang_is_its_own_seeds_alone_and_its_worker_is_replaced() {
-        // One worker only: unless it is replaced, no later seed could run.
-        let pool = Pool { jobs: 1, watchdog: Duration::from_millis(200) };
-        let found = fates(Seeds::first(6), &pool, |seed| {
+    fn hang_affects_only_its_own_seed_and_worker_is_replaced() {
+        // With a single worker, later seeds can run only if it is replaced.
+        let config = SweepConfig { jobs: 1, seed_timeout: Duration::from_millis(200) };
+        let found = collect_results(SeedRange::first(6), &config, |seed| {
             if seed == 2 {
                 std::thread::sleep(Duration::from_secs(3600));
             }
         });
-        assert_eq!(found[2], (2, Fate::Hung));
-        assert_eq!(found.iter().filter(|(_, fate)| *fate == Fate::Done(())).count(), 5);
+        assert_eq!(found[2], (2, SeedResult::Hung));
+        assert_eq!(found.iter().filter(|(_, result)| *result == SeedResult::Completed(())).count(), 5);
     }
 }

@@ -1,38 +1,39 @@
-//! A pool of [`Worker`] processes.
+//! A pool of [`WorkerProcess`]es.
 //!
-//! Several requests may share a worker, one after the other: a process for each would cost more, and would reveal less about
-//! state that is kept from run to run. A worker that fails is replaced.
+//! A worker handles several requests in sequence. This is cheaper than one process per request, and can expose state
+//! that leaks between runs. A worker that fails is replaced.
 
-use super::worker::{Worker, WorkerError};
+use super::worker::{WorkerError, WorkerProcess};
 use crate::host::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Mutex;
 use std::time::Duration;
 
-/// Starts workers on demand and keeps the idle ones.
+/// A pool that starts worker processes on demand and reuses idle ones.
 pub struct WorkerPool {
-    spawn: Box<dyn Fn() -> Result<Worker, WorkerError> + Send + Sync>,
+    spawn: Box<dyn Fn() -> Result<WorkerProcess, WorkerError> + Send + Sync>,
     max_requests: u64,
     timeout: Duration,
-    /// Each with the number of requests that it has served, at least one.
-    idle: Mutex<Vec<(Worker, u64)>>,
+    /// The idle workers, each with the number of requests that it has served.
+    idle: Mutex<Vec<(WorkerProcess, u64)>>,
 }
 
 impl WorkerPool {
-    /// Creates an empty pool. A worker is retired after `max_requests`, and killed if one takes longer than `timeout`.
+    /// Creates an empty pool. A worker is retired after `max_requests` requests, and is killed if a request takes
+    /// longer than `timeout`.
     pub fn new(
-        spawn: impl Fn() -> Result<Worker, WorkerError> + Send + Sync + 'static,
+        spawn: impl Fn() -> Result<WorkerProcess, WorkerError> + Send + Sync + 'static,
         max_requests: u64,
         timeout: Duration,
     ) -> WorkerPool {
         WorkerPool { spawn: Box::new(spawn), max_requests, timeout, idle: Mutex::default() }
     }
 
-    /// Sends a request to an idle worker, or to a new one, and returns the reply.
+    /// Sends a request to an idle or new worker and returns the reply.
     ///
     /// # Errors
-    /// If there is no reply.
+    /// Returns an error if the worker cannot be started, exits, times out, or sends an invalid reply.
     pub fn call<T: DeserializeOwned>(&self, request: &impl Serialize) -> Result<T, WorkerError> {
         let idle = lock(&self.idle).pop();
         let (mut worker, served) = match idle {
@@ -47,12 +48,16 @@ impl WorkerPool {
         Ok(reply)
     }
 
-    /// Sends a request to a new worker, after `before` if given. If the reply differs from that of [`WorkerPool::call`], state
-    /// leaks from one request to the next.
+    /// Sends `request` to a new worker, preceded by `before` if given. A reply that differs from that of
+    /// [`WorkerPool::call`] means that state leaks between requests.
     ///
     /// # Errors
-    /// If there is no reply to either request.
-    pub fn repeat<R: Serialize, T: DeserializeOwned>(&self, before: Option<&R>, request: &R) -> Result<T, WorkerError> {
+    /// Returns an error if the worker cannot be started or either request fails.
+    pub fn call_in_new_worker<R: Serialize, T: DeserializeOwned>(
+        &self,
+        before: Option<&R>,
+        request: &R,
+    ) -> Result<T, WorkerError> {
         let mut worker = (self.spawn)()?;
         if let Some(before) = before {
             worker.send(before);
@@ -68,13 +73,14 @@ mod tests {
     use super::*;
     use std::process::Command;
 
-    /// Workers that run a shell's loop over seeds; `$n` counts the seeds of a process.
+    /// Returns a pool whose workers run the shell code `body` for each seed. `$n` counts the seeds handled by the
+    /// process.
     fn pool(body: &str, max_requests: u64) -> WorkerPool {
         let script = format!("read setup; n=0; while read seed; do n=$((n+1)); {body}; done");
         let spawn = move || {
             let mut command = Command::new("sh");
             command.args(["-c", &script]);
-            let mut worker = Worker::spawn(command, |_| ())?;
+            let mut worker = WorkerProcess::spawn(command, |_| ())?;
             worker.send(&42);
             Ok(worker)
         };
@@ -83,43 +89,44 @@ mod tests {
 
     #[test]
     fn requests_share_a_process_up_to_the_limit() {
-        let pool = pool("echo \"[$setup,$seed,$n]\"", 2);
-        let replies: Vec<[u64; 3]> = (5..9).map(|seed| pool.call(&seed).unwrap()).collect();
+        let config = pool("echo \"[$setup,$seed,$n]\"", 2);
+        let replies: Vec<[u64; 3]> = (5..9).map(|seed| config.call(&seed).unwrap()).collect();
         assert_eq!(replies, [[42, 5, 1], [42, 6, 2], [42, 7, 1], [42, 8, 2]]);
     }
 
     #[test]
-    fn a_worker_that_dies_costs_one_request_and_says_why() {
-        let pool =
+    fn worker_crash_fails_one_request_and_reports_stderr() {
+        let config =
             pool("[ $seed = 1 ] && { echo out of luck >&2; echo '  7: main' >&2; kill -ABRT $$; }; echo $seed", 100);
-        assert_eq!(pool.call(&0).ok(), Some(0));
-        let why = pool.call::<u64>(&1).unwrap_err().to_string();
-        assert!(why.contains("SIGABRT") && why.ends_with(": out of luck"), "{why}");
-        assert_eq!(pool.call(&2).ok(), Some(2));
+        assert_eq!(config.call(&0).ok(), Some(0));
+        let reason = config.call::<u64>(&1).unwrap_err().to_string();
+        assert!(reason.contains("SIGABRT") && reason.ends_with(": out of luck"), "{reason}");
+        assert_eq!(config.call(&2).ok(), Some(2));
     }
 
     #[test]
-    fn a_worker_that_hangs_is_killed_and_replaced() {
+    fn hung_worker_is_killed_and_replaced() {
         let patient = pool("[ $seed = 1 ] && exec sleep 3600; echo $seed", 100);
-        let pool = WorkerPool { timeout: Duration::from_millis(300), ..patient };
-        assert!(matches!(pool.call::<u64>(&1), Err(WorkerError::TimedOut)));
+        let config = WorkerPool { timeout: Duration::from_millis(300), ..patient };
+        assert!(matches!(config.call::<u64>(&1), Err(WorkerError::TimedOut)));
         // On a busy machine a new worker may be slow to start.
-        assert!((0..50).any(|_| pool.call(&2).ok() == Some(2)));
+        assert!((0..50).any(|_| config.call(&2).ok() == Some(2)));
     }
 
     #[test]
     fn repeating_a_request_shows_leaked_state() {
         let leaky = pool("echo $n", 100);
         assert_eq!([6, 7].map(|seed| leaky.call(&seed).ok()), [Some(1), Some(2)]);
-        assert_eq!(leaky.repeat(None, &7).ok(), Some(1));
-        assert_eq!(leaky.repeat(Some(&6), &7).ok(), Some(2));
+        assert_eq!(leaky.call_in_new_worker(None, &7).ok(), Some(1));
+        assert_eq!(leaky.call_in_new_worker(Some(&6), &7).ok(), Some(2));
     }
 
     #[test]
-    fn a_missing_program_is_reported() {
-        let pool = WorkerPool::new(|| Worker::spawn(Command::new("/nowhere/at/all"), |_| ()), 1, Duration::MAX);
+    fn missing_program_is_reported() {
+        let config =
+            WorkerPool::new(|| WorkerProcess::spawn(Command::new("/nowhere/at/all"), |_| ()), 1, Duration::MAX);
         assert!(
-            matches!(pool.call::<u64>(&0), Err(WorkerError::Spawn(why)) if why.to_string().contains("No such file"))
+            matches!(config.call::<u64>(&0), Err(WorkerError::Spawn(reason)) if reason.to_string().contains("No such file"))
         );
     }
 }

@@ -1,19 +1,19 @@
-//! The systems under test, each built as its users would build it, against [`Host`] only.
+//! The built-in systems under test. Each is written as a real application would be, using only the [`Host`] API.
 //!
-//! * `raft` (feature `openraft`): the replicated store on openraft.
-//! * [`dual_primary`]: what a well-meaning team builds without consensus.
-//! * [`primary_backup`]: one primary and its backups: asynchronous, synchronous, and with a lease.
-//! * [`quorum`]: no primary, overlapping quorums.
-//! * [`protocol`]: what clients and nodes say to each other.
-//! * [`message`]: the wire form of messages.
-//! * [`observer`]: records what Raft does to the storage of any application.
-//! * [`runtime`]: time, tasks and randomness for engines that ask for a runtime.
-//! * [`storage`]: shared by the systems that keep their data on a disk.
+//! * `raft` (feature `openraft`): the key-value store replicated with openraft.
+//! * [`dual_primary`]: timeout-based failover without consensus.
+//! * [`primary_backup`]: asynchronous, synchronous and lease-based primary-backup replication.
+//! * [`quorum`]: leaderless replication with overlapping quorums.
+//! * [`protocol`]: the protocol between clients and nodes.
+//! * [`codec`]: the wire format of messages.
+//! * [`observer`]: records the storage operations of any Raft application.
+//! * [`runtime`]: time, tasks and randomness for engines with a pluggable runtime.
+//! * [`storage`]: disk storage shared by several systems.
 
 #[doc(hidden)]
-pub mod dual_primary;
+pub mod codec;
 #[doc(hidden)]
-pub mod message;
+pub mod dual_primary;
 #[doc(hidden)]
 pub mod observer;
 #[doc(hidden)]
@@ -39,203 +39,207 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-pub use crate::host::task::Process;
-use protocol::{Reply, Request};
+pub use crate::host::task::ProcessFuture;
+use protocol::{ClientReply, ClientRequest};
 
-/// A cluster under test. Holds what outlives processes: disks, and a view of each node's state.
+/// A cluster under test. It owns the state that outlives processes, such as disks.
 pub trait Cluster {
-    /// The process of one node; called again at each restart.
-    fn process(&self, host: Host) -> Process;
+    /// Returns the process of one node. Called again after each restart.
+    fn node_process(&self, host: Host) -> ProcessFuture;
 
-    /// The key-value map of a node at this moment, whether its process runs or not; `None` if its state cannot be seen.
-    fn state(&self, _node: HostId) -> Option<BTreeMap<Key, Value>> {
+    /// Returns the current key-value map of `node`, even if it has crashed, or `None` if the state is not observable.
+    fn node_state(&self, _node: HostId) -> Option<BTreeMap<Key, Value>> {
         None
     }
 
-    /// One attempt of a client's operation; by default a [`Request`] over the host's transport.
-    fn attempt<'a>(&'a self, attempt: Attempt<'a>) -> Answering<'a> {
+    /// Makes one attempt at a client operation. By default, sends a [`ClientRequest`] over the host's transport.
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(attempt.call())
     }
 
-    /// Whether a client may send an operation (by its id in the history) again after an answer of [`Reply::Unknown`].
-    /// True for systems that recognise a command by its tag and never execute it twice, as all of ours do.
-    fn may_repeat(&self, _operation: u32) -> bool {
+    /// Returns `true` if a client may retry the operation with this ID after [`ClientReply::Unknown`].
+    ///
+    /// This requires the system to deduplicate commands by request ID, as all built-in systems do.
+    fn can_retry(&self, _operation: u32) -> bool {
         true
     }
 
-    /// Whether its nodes apply a log that they record, and answer a [`Request`]: then the trace says whether a read was old.
+    /// Returns `true` if the nodes record the log that they apply and handle [`ClientRequest`]s, so that stale reads
+    /// can be detected from the trace.
     fn replicates_log(&self) -> bool {
         false
     }
 
-    /// What faults can strike. A nemesis may draw others: a run with them proves something all the same if another fault could act.
-    fn capabilities(&self) -> Capabilities {
-        Capabilities::ALL
+    /// Returns the features that faults can target. A nemesis may generate other faults, but the run is still
+    /// conclusive if at least one fault can have an effect.
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities::ALL
     }
 
-    /// Whether it promises to serve as long as a majority of its nodes run and reach each other. Nobody knows that of somebody else's
-    /// service.
-    fn needs_majority_only(&self) -> bool {
+    /// Returns `true` if the system promises to be available whenever a majority of its nodes is running and connected.
+    /// This is not assumed of third-party services.
+    fn is_available_with_majority(&self) -> bool {
         self.replicates_log()
     }
 
-    /// Whether each host has a runtime to itself: somebody else's code starts its tasks in any way.
-    fn is_apart(&self) -> bool {
+    /// Returns `true` if each host needs its own tokio runtime, because third-party code may spawn tasks directly.
+    fn needs_runtime_per_host(&self) -> bool {
         false
     }
 
-    /// Whether it can run on turmoil, which carries only the calls of [`Host::transport`]. A cluster that sends anything else
-    /// returns false, and runs on the `fast` simulator.
+    /// Returns `true` if the cluster can run on turmoil, which carries only [`Host::transport`] calls. Other clusters
+    /// run on the `fast` simulator.
     fn runs_on_turmoil(&self) -> bool {
         true
     }
 
-    /// A cluster whose processes go by the machine's clock waits here for it, and returns true: this is then called at each tick.
-    fn pace(&self) -> bool {
+    /// Blocks until real time has caught up, if the processes use the system clock. Returning `true` causes this to be
+    /// called on every tick.
+    fn sync_to_real_time(&self) -> bool {
         false
     }
 
-    /// Why the run cannot go on, if something of this machine stands in the way, which no seed decides.
-    fn broken(&self) -> Option<String> {
+    /// Returns an error message if the run cannot continue for a reason that does not depend on the seed.
+    fn external_failure(&self) -> Option<String> {
         None
     }
 
-    /// After the run: how a node answered otherwise when it was asked the same again; `None` if it did not.
-    fn differs(&self) -> Option<String> {
+    /// Returns a description of any nondeterminism found by replaying a node's input. Called after the run.
+    fn find_nondeterminism(&self) -> Option<String> {
         None
     }
 
-    /// How long replicas may take to agree once clients and faults are done, before every key is read through every
-    /// node. Systems that agree before they acknowledge need no time.
-    fn settling(&self) -> Duration {
+    /// Returns the time to wait for replicas to converge before the final reads. It is zero for systems that replicate
+    /// before they acknowledge.
+    fn convergence_delay(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// One attempt of an administrator to change the set of voters; `None`: this system's members are fixed.
-    fn reconfigure<'a>(&'a self, _request: Reconfiguration<'a>) -> Option<Reconfiguring<'a>> {
+    /// Makes one attempt to change the set of voters. Returns `None` if the membership is fixed.
+    fn reconfigure<'a>(&'a self, _request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         None
     }
 }
 
-/// What faults may aim at that not every system has.
+/// The optional features of a system that faults can target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Capabilities {
-    /// Its nodes keep their data on their hosts' disks.
+pub struct SystemCapabilities {
+    /// Whether the nodes store data on their hosts' disks.
     pub disks: bool,
-    /// Its members can be changed.
+    /// Whether the membership can be changed.
     pub members: bool,
-    /// A node of it says that it leads.
+    /// Whether the nodes report which of them is the leader.
     pub leader: bool,
 }
 
-impl Capabilities {
-    /// It has everything.
-    pub const ALL: Capabilities = Capabilities { disks: true, members: true, leader: true };
+impl SystemCapabilities {
+    /// All capabilities.
+    pub const ALL: SystemCapabilities = SystemCapabilities { disks: true, members: true, leader: true };
 }
 
-/// One attempt of an administrator to change the set of voters.
+/// The parameters of one attempt to change the set of voters.
 #[derive(Debug, Clone, Copy)]
-pub struct Reconfiguration<'a> {
-    /// The host on which the administrator works.
+pub struct ReconfigureRequest<'a> {
+    /// The host that sends the request.
     pub client: &'a Host,
-    /// The node that it asks.
+    /// The node that receives the request.
     pub node: HostId,
-    /// The nodes that are to vote.
+    /// The new set of voters.
     pub voters: HostSet,
-    /// How long it waits.
+    /// The request timeout.
     pub timeout: Duration,
 }
 
-/// The future of a reconfiguration.
-pub type Reconfiguring<'a> = Pin<Box<dyn Future<Output = Reconfigured> + 'a>>;
+/// The future returned by [`Cluster::reconfigure`].
+pub type ReconfigureFuture<'a> = Pin<Box<dyn Future<Output = ReconfigureResult> + 'a>>;
 
-/// How an administrator's attempt ended.
+/// The result of an attempt to change the set of voters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reconfigured {
-    /// The requested nodes vote, and no others.
+pub enum ReconfigureResult {
+    /// The requested nodes are now the only voters.
     Done,
-    /// This node cannot do it.
+    /// The node cannot perform the change.
     Refused {
-        /// The node to ask instead, if known.
+        /// The node to try instead, if known.
         hint: Option<HostId>,
     },
-    /// It may have been done, in whole or in part.
+    /// The change may have been applied, fully or partly.
     Unknown,
 }
 
-/// One attempt of a client's operation.
+/// The parameters of one attempt at a client operation.
 #[derive(Debug, Clone, Copy)]
-pub struct Attempt<'a> {
-    /// The host on which the client lives.
+pub struct OperationAttempt<'a> {
+    /// The client's host.
     pub client: &'a Host,
-    /// The node that it asks.
+    /// The node that receives the request.
     pub node: HostId,
-    /// What it asks for; the same in every attempt.
+    /// The command, which is the same in every attempt.
     pub command: Command,
-    /// The client, numbered across sites.
-    pub by: u32,
-    /// The operation's id in the history.
+    /// The client's number, counted across all sites.
+    pub client_id: u32,
+    /// The ID of the operation in the history.
     pub operation: u32,
-    /// The count of this operation's attempts before this one.
+    /// The 0-based index of this attempt.
     pub number: u32,
-    /// How long the client waits.
+    /// The timeout for this attempt.
     pub timeout: Duration,
 }
 
-/// The future of an attempt.
-pub type Answering<'a> = Pin<Box<dyn Future<Output = Attempted> + 'a>>;
+/// The future returned by [`Cluster::attempt`].
+pub type AttemptFuture<'a> = Pin<Box<dyn Future<Output = AttemptResult> + 'a>>;
 
-/// How an attempt ended.
+/// The result of one attempt at a client operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Attempted {
-    /// What the client learned.
-    pub reply: Reply,
-    /// Hash of what was returned, for the trace.
+pub struct AttemptResult {
+    /// The reply, as seen by the client.
+    pub reply: ClientReply,
+    /// The hash of the response, for the trace.
     pub hash: u64,
 }
 
-impl From<Reply> for Attempted {
-    fn from(reply: Reply) -> Attempted {
+impl From<ClientReply> for AttemptResult {
+    fn from(reply: ClientReply) -> AttemptResult {
         let hash = match &reply {
-            Reply::Ok { outcome, .. } => encoding::hash(outcome),
-            Reply::Refused { .. } | Reply::Failed | Reply::Unknown => 0,
+            ClientReply::Ok { outcome, .. } => encoding::hash(outcome),
+            ClientReply::Refused { .. } | ClientReply::Failed | ClientReply::Unknown => 0,
         };
-        Attempted { reply, hash }
+        AttemptResult { reply, hash }
     }
 }
 
-impl Attempt<'_> {
-    /// Sends the command in a frame of the store's own protocol and waits for the answer.
-    async fn call(self) -> Attempted {
-        let payload = message::encode(&Request { command: self.command });
-        let place = Some(AttemptId { operation: self.operation, attempt: self.number }.number());
+impl OperationAttempt<'_> {
+    /// Sends the command using the built-in client protocol and waits for the reply.
+    async fn call(self) -> AttemptResult {
+        let payload = codec::encode(&ClientRequest { command: self.command });
+        let message_index = Some(AttemptId { operation: self.operation, attempt: self.number }.to_message_number());
         let transport = self.client.transport();
-        let reply = match transport.call(self.node, MessageKind::Request, payload, self.timeout, place).await {
-            Ok(bytes) => postcard::from_bytes(&bytes).unwrap_or(Reply::Unknown),
-            Err(CallError::NotSent) => Reply::Refused { hint: None },
-            Err(CallError::Deadline | CallError::Broken) => Reply::Unknown,
+        let reply = match transport.call(self.node, MessageKind::Request, payload, self.timeout, message_index).await {
+            Ok(bytes) => postcard::from_bytes(&bytes).unwrap_or(ClientReply::Unknown),
+            Err(CallError::NotSent) => ClientReply::Refused { hint: None },
+            Err(CallError::Deadline | CallError::Broken) => ClientReply::Unknown,
         };
         reply.into()
     }
 }
 
-/// What a system is given to know about its deployment.
+/// The sites and timing parameters with which a system is configured.
 #[derive(Debug, Clone)]
 pub struct Deployment {
-    /// Every site with its nodes, in order.
+    /// The sites and their nodes, in order.
     pub sites: Vec<SiteNodes>,
-    /// Interval of heartbeats.
+    /// The heartbeat interval.
     pub heartbeat: Duration,
-    /// Shortest and longest election time-out.
+    /// The minimum and maximum election timeouts.
     pub election: (Duration, Duration),
-    /// Silence after which a dual-primary node takes over another site's keys, and a backup its primary's place. Also
-    /// the length of a lease.
+    /// The time without contact after which a dual-primary node takes over another site's keys, or a backup replaces
+    /// its primary. Also the lease duration.
     pub takeover_after: Duration,
-    /// After how many entries a node takes a snapshot; `None`: the system's own choice.
+    /// The number of log entries between snapshots. `None` uses the system's default.
     pub snapshot_entries: Option<u64>,
-    /// How many entries below a snapshot a node keeps; `None`: the system's own choice.
-    pub kept_entries: Option<u64>,
-    /// How many bytes a node of a program may have saved at once; `None`: any number.
+    /// The number of log entries retained before a snapshot. `None` uses the system's default.
+    pub retained_entries: Option<u64>,
+    /// The storage quota of each node of an external program, in bytes. `None` means unlimited.
     pub disk_bytes: Option<u64>,
 }
 
@@ -244,16 +248,16 @@ pub struct Deployment {
 pub struct SiteNodes {
     /// The site's name.
     pub name: String,
-    /// Its nodes, ascending.
+    /// The site's nodes, in ascending order.
     pub nodes: Vec<HostId>,
-    /// A witness votes but is no key's home.
+    /// Whether this is a witness site, which votes but is not the home of any key.
     pub witness: bool,
-    /// A standby is no key's home, and takes over from those that are.
+    /// Whether this is a standby site, which is not the home of any key but can take over from other sites.
     pub standby: bool,
 }
 
 impl Deployment {
-    /// All nodes, ascending.
+    /// Returns all nodes in ascending order.
     pub fn nodes(&self) -> impl Iterator<Item = HostId> + '_ {
         self.sites.iter().flat_map(|site| site.nodes.iter().copied())
     }

@@ -1,47 +1,47 @@
-//! The protocol of clients, and of the administrator, the same for every system under test.
+//! The client and admin protocol, which is shared by all built-in systems.
 
-use super::message::{decode, encode};
-use super::{Reconfiguration, Reconfigured, Reconfiguring};
+use super::codec::{decode, encode};
+use super::{ReconfigureFuture, ReconfigureRequest, ReconfigureResult};
 use crate::kv::{Command, Response};
 use crate::trace::{HostId, MessageKind};
 use serde::{Deserialize, Serialize};
 
-/// A client's request: one attempt of one command.
+/// A request that carries one attempt at a client command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Request {
-    /// The command; its tag is the same in every attempt.
+pub struct ClientRequest {
+    /// The command. Its request ID is the same in every attempt.
     pub command: Command,
 }
 
-/// A node's answer to a [`Request`].
+/// A node's reply to a [`ClientRequest`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reply {
+pub enum ClientReply {
     /// The command took effect, exactly once.
     Ok {
-        /// What it returned.
+        /// The command's response.
         outcome: Response,
-        /// The node that acted as primary and acknowledged (not one that merely proxied).
+        /// The node that acknowledged the command as leader, as opposed to one that proxied it.
         acknowledged_by: HostId,
-        /// The term, epoch or takeover count in which it acted; 0 where a system has none.
+        /// The term, epoch or takeover count in which the node acted, or 0 if the system has none.
         term: u64,
     },
-    /// Definitely refused: the command has not taken effect through this attempt and will not.
+    /// This attempt did not and will not take effect. The client may retry.
     Refused {
         /// The node to try instead, if known.
         hint: Option<HostId>,
     },
     /// The command may or may not have taken effect.
     Unknown,
-    /// The command has not taken effect and will not, and to ask again is of no use.
+    /// The command did not and will not take effect, and retrying will not help.
     Failed,
 }
 
-/// An administrator's request to one node, where nodes answer [`MessageKind::Members`].
-pub fn reconfigure(request: Reconfiguration<'_>) -> Reconfiguring<'_> {
-    let Reconfiguration { client, node, voters, timeout } = request;
+/// Sends a membership change request to a node that handles [`MessageKind::Members`].
+pub fn send_reconfigure(request: ReconfigureRequest<'_>) -> ReconfigureFuture<'_> {
+    let ReconfigureRequest { client, node, voters, timeout } = request;
     Box::pin(async move {
-        let answer = client.transport().call(node, MessageKind::Members, encode(&voters), timeout, None).await;
-        let decoded = answer.ok().and_then(|bytes| decode(&bytes));
-        decoded.unwrap_or(Reconfigured::Unknown)
+        let response = client.transport().call(node, MessageKind::Members, encode(&voters), timeout, None).await;
+        let decoded = response.ok().and_then(|bytes| decode(&bytes));
+        decoded.unwrap_or(ReconfigureResult::Unknown)
     })
 }

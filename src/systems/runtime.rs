@@ -1,6 +1,7 @@
-//! Time, tasks and randomness of the host whose task is running, for engines that ask for a runtime of their own.
+//! Time, tasks and randomness of the current host, for engines with a pluggable runtime.
 //!
-//! Each release series of openraft has a trait for it, which the systems on that series implement for [`HostRuntime`].
+//! Each openraft release series defines its own runtime trait, which the systems on that series implement for
+//! [`HostRuntime`].
 
 use crate::host::{Host, task};
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -10,30 +11,30 @@ use std::time::Duration;
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostRuntime;
 
-/// An instant on the clock of the host whose task is running.
+/// An instant on the current host's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostInstant(Duration);
 
 impl HostInstant {
-    /// The present, on that clock.
-    pub fn present() -> HostInstant {
-        HostInstant(Duration::from_nanos(task::current().local_ns()))
+    /// Returns the current time on the current host's clock.
+    pub fn current() -> HostInstant {
+        HostInstant(Duration::from_nanos(task::current_host().local_ns()))
     }
 }
 
 impl Add<Duration> for HostInstant {
     type Output = HostInstant;
 
-    fn add(self, span: Duration) -> HostInstant {
-        HostInstant(self.0 + span)
+    fn add(self, duration: Duration) -> HostInstant {
+        HostInstant(self.0 + duration)
     }
 }
 
 impl Sub<Duration> for HostInstant {
     type Output = HostInstant;
 
-    fn sub(self, span: Duration) -> HostInstant {
-        HostInstant(self.0.saturating_sub(span))
+    fn sub(self, duration: Duration) -> HostInstant {
+        HostInstant(self.0.saturating_sub(duration))
     }
 }
 
@@ -46,29 +47,29 @@ impl Sub for HostInstant {
 }
 
 impl AddAssign<Duration> for HostInstant {
-    fn add_assign(&mut self, span: Duration) {
-        *self = *self + span;
+    fn add_assign(&mut self, duration: Duration) {
+        *self = *self + duration;
     }
 }
 
 impl SubAssign<Duration> for HostInstant {
-    fn sub_assign(&mut self, span: Duration) {
-        *self = *self - span;
+    fn sub_assign(&mut self, duration: Duration) {
+        *self = *self - duration;
     }
 }
 
-/// The true duration of a span that the running task's host measures on its own clock.
-pub fn true_span(span: Duration) -> Duration {
-    let host = task::current();
-    host.true_span(span)
+/// Converts a duration on the current host's clock, which may drift, to true simulated time.
+pub fn to_true_duration(duration: Duration) -> Duration {
+    let host = task::current_host();
+    host.true_duration(duration)
 }
 
-/// Random numbers from the stream of the host whose task is running.
+/// A random number generator backed by a host's seeded stream.
 pub struct HostRng(pub Host);
 
 impl HostRng {
-    /// The stream of that host.
+    /// Returns the generator of the current host.
     pub fn current() -> HostRng {
-        HostRng(task::current())
+        HostRng(task::current_host())
     }
 }

@@ -1,13 +1,13 @@
-//! A replicated key-value store over TCP as a small team writes it, which never says who leads and keeps its data in a database
-//! that no fault reaches; and the bugs that its kind is shipped with.
+//! A typical hand-written replicated key-value store over TCP, with the bugs that such stores often ship with. It never
+//! reports its leader, and keeps its data in a database that faults do not affect.
 //!
-//! One node leads, by the votes of a majority. It acknowledges a write once a majority has it, and answers a read once a majority
-//! has confirmed that it still leads, or under a lease.
+//! A majority elects one leader. The leader acknowledges a write once a majority has stored it. It serves a read once a
+//! majority has confirmed its leadership, or under a lease.
 
-use super::{read, run, write};
-use schism::kv::{Applied, Command, Store};
+use super::{read_frame, run, write_frame};
+use schism::kv::{ApplyResult, Command, KvStore};
 use schism::prelude::*;
-use schism::run::{Options, Verdict, run_subject};
+use schism::run::{RunOptions, Verdict, run_target};
 use schism::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,45 +16,45 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-const HEARTBEAT: Duration = Duration::from_millis(100);
-/// No node gives up on its leader before this time, nor votes for another if there are leases.
-const ELECTION: Duration = Duration::from_millis(400);
-/// Shorter than that: clocks differ.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// The minimum election timeout. With leases, a node also refuses to vote for this long after hearing from the leader.
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
+/// The lease duration. It is shorter than the election timeout to allow for clock drift.
 const LEASE: Duration = Duration::from_millis(360);
 const PORT: u16 = 7400;
 
-/// How it was written.
+/// A variant of the implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Edition {
-    Sound,
-    /// Sound, too: a leader answers reads for a while after a majority has heard from it.
+pub(crate) enum Variant {
+    Correct,
+    /// Also correct: the leader serves reads under a lease granted by a majority.
     Leasing,
-    /// A connection is used again although an answer is still to come.
-    TakesLateAnswers,
-    /// Term and vote are gone when the process dies.
+    /// Reuses a connection while a response is still outstanding.
+    AcceptsLateResponses,
+    /// Loses its term and vote in a crash.
     ForgetsVotes,
-    /// A leader answers reads without asking anybody.
-    ReadsAlone,
-    /// The lease begins when the answers arrive.
+    /// The leader serves reads without confirming its leadership.
+    UnconfirmedReads,
+    /// Starts the lease when the responses arrive instead of when the requests were sent.
     LeasesTooLong,
 }
 
-/// The store: what outlives the processes of its nodes, and the connections of its clients.
-pub(crate) struct Replicated {
-    edition: Edition,
+/// The store: the node state that survives restarts, and the clients' idle connections.
+pub(crate) struct ReplicatedStore {
+    variant: Variant,
     nodes: Mutex<BTreeMap<String, Arc<Mutex<Node>>>>,
     idle: Mutex<BTreeMap<(HostId, String), Vec<Stream>>>,
 }
 
-/// What a node keeps in its database.
+/// The state that a node persists.
 #[derive(Default)]
-struct Kept {
+struct PersistentState {
     term: u64,
     vote: Option<String>,
     log: Vec<Entry>,
 }
 
-/// A command, or none: a leader's first entry.
+/// A log entry. A new leader's first entry has no command.
 #[derive(Clone, Serialize, Deserialize)]
 struct Entry {
     term: u64,
@@ -63,93 +63,93 @@ struct Entry {
 
 #[derive(Default)]
 struct Node {
-    kept: Kept,
-    leads: bool,
+    persistent: PersistentState,
+    is_leader: bool,
     leader: Option<String>,
     votes: BTreeSet<String>,
-    /// When it last heard from a leader or voted for one, by its own clock.
+    /// The local time at which the node last heard from a leader or granted a vote.
     heard_ns: u64,
-    store: Store,
-    /// What the entries that are known to be on a majority have returned.
-    applied: Vec<Option<Applied>>,
+    store: KvStore,
+    /// The results of the committed entries.
+    applied: Vec<Option<ApplyResult>>,
     followers: BTreeMap<String, Follower>,
 }
 
-/// What a leader knows of another node.
+/// The leader's view of one follower.
 #[derive(Default, Clone, Copy)]
 struct Follower {
-    next: usize,
-    has: usize,
-    /// When the last request was sent that it has answered.
+    next_index: usize,
+    match_index: usize,
+    /// The send time of the latest request to which the follower responded.
     confirmed_ns: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-enum Ask {
+enum RpcRequest {
     Vote { term: u64, candidate: String, last: (u64, usize) },
     Append { term: u64, leader: String, before: (u64, usize), entries: Vec<Entry>, committed: usize },
     Client(Command),
 }
 
 #[derive(Serialize, Deserialize)]
-enum Told {
+enum RpcResponse {
     Vote {
         term: u64,
         is_granted: bool,
     },
-    /// How much of the log is the leader's, and if that was not enough, from where on to send it.
+    /// The length of the matching log prefix or, on a mismatch, the index from which to resend.
     Appended {
         term: u64,
-        has: Result<usize, usize>,
+        result: Result<usize, usize>,
     },
     Done(Response),
-    Elsewhere(Option<String>),
-    Unsure,
+    Redirect(Option<String>),
+    Unknown,
 }
 
-/// One request and its answer.
-async fn exchange(stream: &mut Stream, ask: &Ask) -> Option<Told> {
-    write(stream, &postcard::to_stdvec(ask).unwrap()).await?;
-    Some(postcard::from_bytes(&read(stream).await?).unwrap())
+/// Sends one request and waits for its response.
+async fn exchange(stream: &mut Stream, request: &RpcRequest) -> Option<RpcResponse> {
+    write_frame(stream, &postcard::to_stdvec(request).unwrap()).await?;
+    Some(postcard::from_bytes(&read_frame(stream).await?).unwrap())
 }
 
 impl Node {
     fn last(&self) -> (u64, usize) {
-        (self.kept.log.last().map_or(0, |entry| entry.term), self.kept.log.len())
+        (self.persistent.log.last().map_or(0, |entry| entry.term), self.persistent.log.len())
     }
 
-    /// Whoever shows a later term is right: nobody leads in an earlier one.
-    fn hears_of(&mut self, term: u64) {
-        if term > self.kept.term {
-            (self.kept.term, self.kept.vote, self.leads, self.leader) = (term, None, false, None);
+    /// Steps down and adopts `term` if it is higher than the current term.
+    fn observe_term(&mut self, term: u64) {
+        if term > self.persistent.term {
+            (self.persistent.term, self.persistent.vote, self.is_leader, self.leader) = (term, None, false, None);
         }
     }
 
     fn commit(&mut self, upto: usize) {
         while self.applied.len() < upto {
-            let command = &self.kept.log[self.applied.len()].command;
+            let command = &self.persistent.log[self.applied.len()].command;
             self.applied.push(command.as_ref().map(|command| self.store.apply(command)));
         }
     }
 
-    /// The greatest value that a majority reaches, if this node itself has `own`.
-    fn majority(&self, own: u64, of: impl Fn(&Follower) -> u64) -> u64 {
-        let mut all: Vec<u64> = self.followers.values().map(of).chain([own]).collect();
+    /// Returns the greatest value that a majority has reached, where `own` is this node's value.
+    fn majority(&self, own: u64, value_of: impl Fn(&Follower) -> u64) -> u64 {
+        let mut all: Vec<u64> = self.followers.values().map(value_of).chain([own]).collect();
         all.sort_unstable();
         all[(all.len() - 1) / 2]
     }
 }
 
-/// A process of a node.
+/// A running process of a node.
 #[derive(Clone)]
 struct Process {
     host: Host,
-    edition: Edition,
+    variant: Variant,
     node: Arc<Mutex<Node>>,
-    /// Followers are to be asked now, not at the next heartbeat.
-    wanted: Arc<Notify>,
-    /// A follower has answered.
-    answered: Arc<Notify>,
+    /// Wakes the replication tasks before the next heartbeat.
+    replicate_now: Arc<Notify>,
+    /// Notified when a follower responds.
+    responded: Arc<Notify>,
 }
 
 impl Process {
@@ -157,255 +157,272 @@ impl Process {
         self.node.lock().unwrap()
     }
 
-    fn others(&self) -> impl Iterator<Item = String> + use<> {
+    fn peers(&self) -> impl Iterator<Item = String> + use<> {
         let own = self.host.name().to_owned();
         self.host.nodes().into_iter().filter(move |name| *name != own)
     }
 
-    fn leases(&self) -> bool {
-        matches!(self.edition, Edition::Leasing | Edition::LeasesTooLong)
+    fn uses_leases(&self) -> bool {
+        matches!(self.variant, Variant::Leasing | Variant::LeasesTooLong)
     }
 
     async fn elect(self) {
         loop {
-            let patience = ELECTION + Duration::from_millis(self.host.random_below(400));
-            self.host.sleep(patience / 4).await;
+            let election_timeout = ELECTION_TIMEOUT + Duration::from_millis(self.host.random_below(400));
+            self.host.sleep(election_timeout / 4).await;
             let mut node = self.node();
-            if node.leads || self.host.local_ns() < node.heard_ns + patience.as_nanos() as u64 {
+            if node.is_leader || self.host.local_ns() < node.heard_ns + election_timeout.as_nanos() as u64 {
                 continue;
             }
-            let (term, candidate) = (node.kept.term + 1, self.host.name().to_owned());
-            node.hears_of(term);
-            node.kept.vote = Some(candidate.clone());
+            let (term, candidate) = (node.persistent.term + 1, self.host.name().to_owned());
+            node.observe_term(term);
+            node.persistent.vote = Some(candidate.clone());
             node.votes = BTreeSet::from([candidate.clone()]);
             node.heard_ns = self.host.local_ns();
             let last = node.last();
-            for other in self.others() {
-                let (this, ask) = (self.clone(), Ask::Vote { term, candidate: candidate.clone(), last });
+            for other in self.peers() {
+                let (this, request) = (self.clone(), RpcRequest::Vote { term, candidate: candidate.clone(), last });
                 self.host.spawn(async move {
-                    let asked = async { exchange(&mut this.host.connect(&other, PORT).await.ok()?, &ask).await };
-                    if let Ok(Some(Told::Vote { term: theirs, is_granted })) = timeout(ELECTION, asked).await {
-                        this.counts(other, term, theirs, is_granted);
+                    let rpc = async { exchange(&mut this.host.connect(&other, PORT).await.ok()?, &request).await };
+                    if let Ok(Some(RpcResponse::Vote { term: peer_term, is_granted })) =
+                        timeout(ELECTION_TIMEOUT, rpc).await
+                    {
+                        this.count_vote(other, term, peer_term, is_granted);
                     }
                 });
             }
         }
     }
 
-    fn counts(&self, voter: String, term: u64, theirs: u64, is_granted: bool) {
+    fn count_vote(&self, voter: String, term: u64, peer_term: u64, is_granted: bool) {
         let mut node = self.node();
-        node.hears_of(theirs);
-        if node.kept.term != term || node.leads || !is_granted {
+        node.observe_term(peer_term);
+        if node.persistent.term != term || node.is_leader || !is_granted {
             return;
         }
         node.votes.insert(voter);
-        if node.votes.len() * 2 > self.others().count() + 1 {
-            let next = node.kept.log.len();
-            node.kept.log.push(Entry { term, command: None });
-            (node.leads, node.leader) = (true, Some(self.host.name().to_owned()));
-            node.followers = self.others().map(|other| (other, Follower { next, has: 0, confirmed_ns: 0 })).collect();
-            self.others().for_each(|other| drop(self.host.spawn(self.clone().replicate(other, term))));
+        if node.votes.len() * 2 > self.peers().count() + 1 {
+            let next_index = node.persistent.log.len();
+            node.persistent.log.push(Entry { term, command: None });
+            (node.is_leader, node.leader) = (true, Some(self.host.name().to_owned()));
+            node.followers =
+                self.peers().map(|other| (other, Follower { next_index, match_index: 0, confirmed_ns: 0 })).collect();
+            self.peers().for_each(|other| drop(self.host.spawn(self.clone().replicate(other, term))));
         }
     }
 
-    /// Sends the log to a follower for as long as this node leads in this term.
+    /// Replicates the log to a follower for as long as this node is leader in `term`.
     async fn replicate(self, to: String, term: u64) {
         let mut stream = None;
         loop {
-            let wanted = self.wanted.notified();
-            let (ask, upto) = {
+            let replicate_now = self.replicate_now.notified();
+            let (request, upto) = {
                 let node = self.node();
-                if !node.leads || node.kept.term != term {
+                if !node.is_leader || node.persistent.term != term {
                     return;
                 }
-                let (next, log) = (node.followers[&to].next, &node.kept.log);
+                let (next, log) = (node.followers[&to].next_index, &node.persistent.log);
                 let before = (if next == 0 { 0 } else { log[next - 1].term }, next);
                 let (leader, committed) = (self.host.name().to_owned(), node.applied.len());
-                (Ask::Append { term, leader, before, entries: log[next..].to_vec(), committed }, log.len())
+                (RpcRequest::Append { term, leader, before, entries: log[next..].to_vec(), committed }, log.len())
             };
             let sent_ns = self.host.local_ns();
-            let asked = async {
+            let rpc = async {
                 let mut open = match stream.take() {
                     Some(open) => open,
                     None => self.host.connect(&to, PORT).await.ok()?,
                 };
-                let told = exchange(&mut open, &ask).await?;
+                let response = exchange(&mut open, &request).await?;
                 stream = Some(open);
-                Some(told)
+                Some(response)
             };
-            match timeout(ELECTION, asked).await {
-                Ok(Some(Told::Appended { term: theirs, has })) => self.appended(&to, term, theirs, has, sent_ns),
-                _ => self.host.sleep(HEARTBEAT / 4).await,
+            match timeout(ELECTION_TIMEOUT, rpc).await {
+                Ok(Some(RpcResponse::Appended { term: peer_term, result })) => {
+                    self.handle_append_response(&to, term, peer_term, result, sent_ns)
+                }
+                _ => self.host.sleep(HEARTBEAT_INTERVAL / 4).await,
             }
-            let is_behind = self.node().followers.get(&to).is_some_and(|follower| follower.has < upto);
+            let is_behind = self.node().followers.get(&to).is_some_and(|follower| follower.match_index < upto);
             if !is_behind {
-                let _ = timeout(HEARTBEAT, wanted).await;
+                let _ = timeout(HEARTBEAT_INTERVAL, replicate_now).await;
             }
         }
     }
 
-    fn appended(&self, by: &str, term: u64, theirs: u64, has: Result<usize, usize>, sent_ns: u64) {
+    fn handle_append_response(&self, peer: &str, term: u64, peer_term: u64, has: Result<usize, usize>, sent_ns: u64) {
         let mut node = self.node();
-        node.hears_of(theirs);
-        if !node.leads || node.kept.term != term {
+        node.observe_term(peer_term);
+        if !node.is_leader || node.persistent.term != term {
             return;
         }
-        let confirmed_ns = if self.edition == Edition::LeasesTooLong { self.host.local_ns() } else { sent_ns };
-        let follower = node.followers.get_mut(by).unwrap();
+        let confirmed_ns = if self.variant == Variant::LeasesTooLong { self.host.local_ns() } else { sent_ns };
+        let follower = node.followers.get_mut(peer).unwrap();
         follower.confirmed_ns = confirmed_ns;
         match has {
-            Ok(has) => (follower.next, follower.has) = (has, follower.has.max(has)),
-            Err(next) => follower.next = next,
+            Ok(has) => (follower.next_index, follower.match_index) = (has, follower.match_index.max(has)),
+            Err(next) => follower.next_index = next,
         }
-        let upto = node.majority(node.kept.log.len() as u64, |follower| follower.has as u64) as usize;
-        // An entry of an earlier term may yet be replaced, though a majority has it.
-        if upto > 0 && node.kept.log[upto - 1].term == term {
+        let upto = node.majority(node.persistent.log.len() as u64, |follower| follower.match_index as u64) as usize;
+        // An entry from an earlier term can still be overwritten even if a majority has it.
+        if upto > 0 && node.persistent.log[upto - 1].term == term {
             node.commit(upto);
         }
         drop(node);
-        self.answered.notify_waiters();
+        self.responded.notify_waiters();
     }
 
-    fn votes(&self, term: u64, candidate: String, last: (u64, usize)) -> Told {
+    fn handle_vote(&self, term: u64, candidate: String, last: (u64, usize)) -> RpcResponse {
         let (mut node, now_ns) = (self.node(), self.host.local_ns());
-        let is_promised = self.leases() && (node.leads || now_ns < node.heard_ns + ELECTION.as_nanos() as u64);
+        let is_promised =
+            self.uses_leases() && (node.is_leader || now_ns < node.heard_ns + ELECTION_TIMEOUT.as_nanos() as u64);
         if !is_promised {
-            node.hears_of(term);
+            node.observe_term(term);
         }
-        let is_free = node.kept.vote.as_ref().is_none_or(|vote| *vote == candidate);
-        let is_granted = !is_promised && term == node.kept.term && is_free && last >= node.last();
+        let is_free = node.persistent.vote.as_ref().is_none_or(|vote| *vote == candidate);
+        let is_granted = !is_promised && term == node.persistent.term && is_free && last >= node.last();
         if is_granted {
-            (node.kept.vote, node.heard_ns) = (Some(candidate), now_ns);
+            (node.persistent.vote, node.heard_ns) = (Some(candidate), now_ns);
         }
-        Told::Vote { term: node.kept.term, is_granted }
+        RpcResponse::Vote { term: node.persistent.term, is_granted }
     }
 
-    fn appends(&self, term: u64, leader: String, before: (u64, usize), entries: Vec<Entry>, committed: usize) -> Told {
+    fn handle_append(
+        &self,
+        term: u64,
+        leader: String,
+        before: (u64, usize),
+        entries: Vec<Entry>,
+        committed: usize,
+    ) -> RpcResponse {
         let mut node = self.node();
-        node.hears_of(term);
-        let (own, at) = (node.kept.term, before.1);
+        node.observe_term(term);
+        let (own, at) = (node.persistent.term, before.1);
         if term < own {
-            return Told::Appended { term: own, has: Err(0) };
+            return RpcResponse::Appended { term: own, result: Err(0) };
         }
         (node.leader, node.heard_ns) = (Some(leader), self.host.local_ns());
-        if at > 0 && node.kept.log.get(at - 1).is_none_or(|entry| entry.term != before.0) {
-            return Told::Appended { term: own, has: Err(node.applied.len()) };
+        if at > 0 && node.persistent.log.get(at - 1).is_none_or(|entry| entry.term != before.0) {
+            return RpcResponse::Appended { term: own, result: Err(node.applied.len()) };
         }
         let has = at + entries.len();
         for (index, entry) in (at..).zip(entries) {
-            if node.kept.log.get(index).is_none_or(|known| known.term != entry.term) {
-                node.kept.log.truncate(index);
-                node.kept.log.push(entry);
+            if node.persistent.log.get(index).is_none_or(|known| known.term != entry.term) {
+                node.persistent.log.truncate(index);
+                node.persistent.log.push(entry);
             }
         }
         node.commit(committed.min(has));
-        Told::Appended { term: own, has: Ok(has) }
+        RpcResponse::Appended { term: own, result: Ok(has) }
     }
 
-    async fn serves(&self, command: Command) -> Told {
-        let (term, at, asked_ns) = {
+    async fn handle_command(&self, command: Command) -> RpcResponse {
+        let (term, at, received_ns) = {
             let mut node = self.node();
-            if !node.leads {
-                return Told::Elsewhere(node.leader.clone());
+            if !node.is_leader {
+                return RpcResponse::Redirect(node.leader.clone());
             }
-            let term = node.kept.term;
+            let term = node.persistent.term;
             if command.op.is_write() {
-                node.kept.log.push(Entry { term, command: Some(command) });
+                node.persistent.log.push(Entry { term, command: Some(command) });
             }
-            (term, node.kept.log.len(), self.host.local_ns())
+            (term, node.persistent.log.len(), self.host.local_ns())
         };
-        self.wanted.notify_waiters();
+        self.replicate_now.notify_waiters();
         loop {
-            let answered = self.answered.notified();
+            let responded = self.responded.notified();
             {
                 let node = self.node();
-                if !node.leads || node.kept.term != term {
-                    return Told::Unsure;
+                if !node.is_leader || node.persistent.term != term {
+                    return RpcResponse::Unknown;
                 }
                 if command.op.is_write() {
                     match node.applied.get(at - 1) {
-                        Some(Some(Applied::Fresh(done) | Applied::Repeated(done))) => return Told::Done(*done),
-                        Some(_) => return Told::Unsure,
+                        Some(Some(ApplyResult::Fresh(done) | ApplyResult::Repeated(done))) => {
+                            return RpcResponse::Done(*done);
+                        }
+                        Some(_) => return RpcResponse::Unknown,
                         None => {}
                     }
                 } else {
-                    let is_new = node.applied.last().is_some() && node.kept.log[node.applied.len() - 1].term == term;
+                    let is_new =
+                        node.applied.last().is_some() && node.persistent.log[node.applied.len() - 1].term == term;
                     let now_ns = self.host.local_ns();
                     let confirmed_ns = node.majority(now_ns, |follower| follower.confirmed_ns);
-                    let needed_ns = match self.edition {
-                        Edition::ReadsAlone => 0,
-                        _ if self.leases() => now_ns.saturating_sub(LEASE.as_nanos() as u64),
-                        _ => asked_ns,
+                    let needed_ns = match self.variant {
+                        Variant::UnconfirmedReads => 0,
+                        _ if self.uses_leases() => now_ns.saturating_sub(LEASE.as_nanos() as u64),
+                        _ => received_ns,
                     };
                     if is_new && confirmed_ns >= needed_ns {
-                        return Told::Done(Response::Value(node.store.get(command.op.key())));
+                        return RpcResponse::Done(Response::Value(node.store.get(command.op.key())));
                     }
                 }
             }
-            answered.await;
+            responded.await;
         }
     }
 }
 
-impl Replicated {
-    pub(crate) fn new(edition: Edition) -> Replicated {
-        Replicated { edition, nodes: Mutex::default(), idle: Mutex::default() }
+impl ReplicatedStore {
+    pub(crate) fn new(variant: Variant) -> ReplicatedStore {
+        ReplicatedStore { variant, nodes: Mutex::default(), idle: Mutex::default() }
     }
 }
 
-/// A connection that can be used again, even if its user has given up.
-struct Lent<'a>(&'a Replicated, (HostId, String), Option<Stream>);
+/// A guard that returns a connection to the pool when dropped, even if the caller was cancelled.
+struct PooledConnection<'a>(&'a ReplicatedStore, (HostId, String), Option<Stream>);
 
-impl Drop for Lent<'_> {
+impl Drop for PooledConnection<'_> {
     fn drop(&mut self) {
-        let Lent(store, place, stream) = self;
-        store.idle.lock().unwrap().entry(place.clone()).or_default().extend(stream.take());
+        let PooledConnection(store, pool_key, stream) = self;
+        store.idle.lock().unwrap().entry(pool_key.clone()).or_default().extend(stream.take());
     }
 }
 
-impl Service for Replicated {
-    type Object = KeyValue;
+impl Service for ReplicatedStore {
+    type Model = KeyValue;
 
-    fn object(&self) -> KeyValue {
+    fn model(&self) -> KeyValue {
         KeyValue
     }
 
-    async fn node(self: Arc<Self>, host: Host) {
+    async fn run_node(self: Arc<Self>, host: Host) {
         let node = self.nodes.lock().unwrap().entry(host.name().to_owned()).or_default().clone();
-        let (wanted, answered) = Default::default();
-        let process = Process { host: host.clone(), edition: self.edition, node, wanted, answered };
+        let (replicate_now, responded) = Default::default();
+        let process = Process { host: host.clone(), variant: self.variant, node, replicate_now, responded };
         {
             let mut node = process.node();
-            let mut kept = std::mem::take(&mut node.kept);
-            if self.edition == Edition::ForgetsVotes {
-                (kept.term, kept.vote) = (0, None);
+            let mut persistent = std::mem::take(&mut node.persistent);
+            if self.variant == Variant::ForgetsVotes {
+                (persistent.term, persistent.vote) = (0, None);
             }
-            // Whom it promised a lease is forgotten, so it is kept to everybody.
-            let heard_ns = if process.leases() { host.local_ns() } else { 0 };
-            *node = Node { kept, heard_ns, ..Node::default() };
+            // The node has forgotten to whom it granted a lease, so it refuses all votes until that lease would have
+            // expired.
+            let heard_ns = if process.uses_leases() { host.local_ns() } else { 0 };
+            *node = Node { persistent, heard_ns, ..Node::default() };
         }
         host.spawn(process.clone().elect());
         let listener = host.listen(PORT).unwrap();
         loop {
             let (mut stream, process) = (listener.accept().await, process.clone());
             host.spawn(async move {
-                while let Some(bytes) = read(&mut stream).await {
-                    let told = match postcard::from_bytes(&bytes).unwrap() {
-                        Ask::Vote { term, candidate, last } => process.votes(term, candidate, last),
-                        Ask::Append { term, leader, before, entries, committed } => {
-                            process.appends(term, leader, before, entries, committed)
+                while let Some(bytes) = read_frame(&mut stream).await {
+                    let response = match postcard::from_bytes(&bytes).unwrap() {
+                        RpcRequest::Vote { term, candidate, last } => process.handle_vote(term, candidate, last),
+                        RpcRequest::Append { term, leader, before, entries, committed } => {
+                            process.handle_append(term, leader, before, entries, committed)
                         }
-                        Ask::Client(command) => process.serves(command).await,
+                        RpcRequest::Client(command) => process.handle_command(command).await,
                     };
-                    write(&mut stream, &postcard::to_stdvec(&told).unwrap()).await;
+                    write_frame(&mut stream, &postcard::to_stdvec(&response).unwrap()).await;
                 }
             });
         }
     }
 
-    async fn call(&self, client: &Host, call: Call<'_, Op>) -> Answer<Response> {
-        let place = (client.id(), call.node.to_owned());
-        let idle = self.idle.lock().unwrap().get_mut(&place).and_then(Vec::pop);
+    async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        let pool_key = (client.id(), call.node.to_owned());
+        let idle = self.idle.lock().unwrap().get_mut(&pool_key).and_then(Vec::pop);
         let stream = match idle {
             Some(stream) => stream,
             None => match client.connect(call.node, PORT).await {
@@ -413,83 +430,88 @@ impl Service for Replicated {
                 Err(error) => return error.into(),
             },
         };
-        let ask = Ask::Client(Command { tag: call.tag, op: *call.op });
-        let told = if self.edition == Edition::TakesLateAnswers {
-            let mut lent = Lent(self, place, Some(stream));
-            exchange(lent.2.as_mut().unwrap(), &ask).await
+        let request = RpcRequest::Client(Command { request_id: call.request_id, op: *call.op });
+        let told = if self.variant == Variant::AcceptsLateResponses {
+            let mut pooled = PooledConnection(self, pool_key, Some(stream));
+            exchange(pooled.2.as_mut().unwrap(), &request).await
         } else {
             let mut stream = stream;
-            let told = exchange(&mut stream, &ask).await;
-            // Whoever gives up before this closes the connection.
-            drop(Lent(self, place, told.is_some().then_some(stream)));
+            let told = exchange(&mut stream, &request).await;
+            // If the caller is cancelled before this point, the connection is closed.
+            drop(PooledConnection(self, pool_key, told.is_some().then_some(stream)));
             told
         };
         match told {
-            Some(Told::Done(response)) => Answer::Ok(response),
-            Some(Told::Elsewhere(instead)) => Answer::Refused { instead },
-            _ => Answer::Unknown,
+            Some(RpcResponse::Done(response)) => CallResult::Ok(response),
+            Some(RpcResponse::Redirect(leader_hint)) => CallResult::Refused { leader_hint },
+            _ => CallResult::Unknown,
         }
     }
 
-    /// The store knows a command by its tag.
+    /// The store deduplicates commands by request ID.
     fn is_idempotent(&self, _op: &Op) -> bool {
         true
     }
 }
 
 #[schism::test(isolation = "thread")]
-fn a_sound_store_passes_what_runs_by_default() -> Replicated {
-    Replicated::new(Edition::Sound)
+fn correct_store_passes_default_scenario() -> ReplicatedStore {
+    ReplicatedStore::new(Variant::Correct)
 }
 
 #[schism::test(isolation = "thread", seeds = 10)]
-fn so_does_one_with_leases() -> Replicated {
-    Replicated::new(Edition::Leasing)
+fn store_with_leases_passes_default_scenario() -> ReplicatedStore {
+    ReplicatedStore::new(Variant::Leasing)
 }
 
 #[schism::test(scenario = "chaos", isolation = "thread", seeds = 2)]
-fn it_passes_chaos() -> Replicated {
-    Replicated::new(Edition::Sound)
+fn correct_store_passes_chaos() -> ReplicatedStore {
+    ReplicatedStore::new(Variant::Correct)
 }
 
 #[schism::test(scenario = "every-fault", isolation = "thread", seeds = 4)]
-fn it_passes_every_fault() -> Replicated {
-    Replicated::new(Edition::Sound)
+fn correct_store_passes_every_fault() -> ReplicatedStore {
+    ReplicatedStore::new(Variant::Correct)
 }
 
 #[schism::test(scenario = "lossy-wan", isolation = "thread", seeds = 2)]
-fn it_passes_a_bad_line() -> Replicated {
-    Replicated::new(Edition::Sound)
+fn correct_store_passes_lossy_wan() -> ReplicatedStore {
+    ReplicatedStore::new(Variant::Correct)
 }
 
 #[schism::test(scenario = "swarm", isolation = "thread", seeds = 6)]
-fn it_passes_a_swarm() -> Replicated {
-    Replicated::new(Edition::Sound)
+fn correct_store_passes_swarm() -> ReplicatedStore {
+    ReplicatedStore::new(Variant::Correct)
 }
 
 #[test]
-fn each_bug_falls_within_twenty_seeds_of_what_runs_by_default() {
+fn default_scenario_finds_each_bug_within_twenty_seeds() {
     let scenario = schism::scenario::load("service").unwrap();
-    let editions = [Edition::TakesLateAnswers, Edition::ForgetsVotes, Edition::ReadsAlone, Edition::LeasesTooLong];
-    for edition in editions {
+    let variants =
+        [Variant::AcceptsLateResponses, Variant::ForgetsVotes, Variant::UnconfirmedReads, Variant::LeasesTooLong];
+    for variant in variants {
         let fails = |seed: &u64| {
-            let subject = schism::harness::subject("store", Replicated::new(edition));
-            run_subject(&scenario, &subject, *seed, &Options::default()).unwrap().outcome.verdict == Verdict::Violation
+            let subject = schism::harness::service_target("store", ReplicatedStore::new(variant));
+            run_target(&scenario, &subject, *seed, &RunOptions::default()).unwrap().outcome.verdict
+                == Verdict::Violation
         };
-        assert!((0..20).find(fails).is_some(), "{edition:?} passes");
+        assert!((0..20).find(fails).is_some(), "{variant:?} was not detected");
     }
 }
 
 #[test]
-fn a_test_that_passes_says_what_that_is_worth() {
-    let told = |variables: &[(&str, &str)]| {
-        let output = run("replicated::a_sound_store_passes_what_runs_by_default", variables);
+fn passing_test_prints_coverage_summary() {
+    let stderr_with = |variables: &[(&str, &str)]| {
+        let output = run("replicated::correct_store_passes_default_scenario", variables);
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
     };
-    let said = told(&[("SCHISM_SEEDS", "2")]);
-    let words = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains(" passes 2 seeds: ") && words.contains(" leaders replaced, "), "{said}");
-    assert!(said.lines().count() <= 4 && words.contains(" never: two leaders at once (host.record_role)"), "{said}");
-    assert_eq!(told(&[("SCHISM_SEED", "1")]), "", "who asks for one seed wants to see that");
+    let stderr = stderr_with(&[("SCHISM_SEEDS", "2")]);
+    let summary = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("), "{stderr}");
+    assert!(
+        stderr.lines().count() <= 4 && summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
+        "{stderr}"
+    );
+    assert_eq!(stderr_with(&[("SCHISM_SEED", "1")]), "", "a single-seed run should print no summary");
 }

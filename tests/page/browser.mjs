@@ -1,5 +1,4 @@
-// Debian's Chromium, as the tests and the screenshot start it: nothing in the background, nothing on the network. And the
-// two servers of the playground.
+// Helpers that launch Debian's Chromium without background networking, and that start the playground's two servers.
 import { spawn } from "node:child_process";
 import fs from "node:fs";
 import http from "node:http";
@@ -9,60 +8,62 @@ import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
 
 const root = path.resolve(import.meta.dirname, "../..");
-/** The static folder of the playground, and the command. */
-export const built = path.join(root, "target/playground");
-export const schism = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism-classroom");
+/** The directory of the playground's static site. */
+export const staticSiteDir = path.join(root, "target/playground");
+/** The path of the `schism-classroom` binary. */
+export const classroomBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism-classroom");
 
-const TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".mjs": "text/javascript", ".json": "application/json" };
+const CONTENT_TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".mjs": "text/javascript", ".json": "application/json" };
 
-/** A server of files that knows nothing of WebAssembly: the poorest host that a school has. */
+/** Starts a minimal static file server that, like some school servers, does not know the WebAssembly content type. */
 async function serveFiles() {
   const files = http.createServer((request, response) => {
-    const file = path.join(built, request.url === "/" ? "index.html" : path.normalize(request.url));
+    const file = path.join(staticSiteDir, request.url === "/" ? "index.html" : path.normalize(request.url));
     if (!fs.existsSync(file)) return response.writeHead(404).end();
-    response.writeHead(200, { "content-type": TYPES[path.extname(file)] ?? "application/octet-stream" });
+    response.writeHead(200, { "content-type": CONTENT_TYPES[path.extname(file)] ?? "application/octet-stream" });
     return fs.createReadStream(file).pipe(response);
   });
   await new Promise((listening) => files.listen(0, "127.0.0.1", listening));
   return { address: `http://127.0.0.1:${files.address().port}/`, stop: () => files.close() };
 }
 
-/** The server of `cargo classroom lab`; with a class, `phones` is where those go. */
-export async function serveLab(...options) {
-  const lab = spawn(schism, ["lab", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
-  const { address, phones } = await new Promise((told) => lab.stdout.once("data", (line) => told(JSON.parse(line))));
-  return { address: `${address}/`, phones, stop: () => lab.kill() };
+/** Starts `cargo classroom playground`. With `--class`, `phones` is the URL for players. */
+export async function servePlayground(...options) {
+  const server = spawn(classroomBinary, ["lab", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
+  const { address, phones } = await new Promise((resolve) => server.stdout.once("data", (line) => resolve(JSON.parse(line))));
+  return { address: `${address}/`, phones, stop: () => server.kill() };
 }
 
-/** A browser and both servers of the playground, for as long as the tests of a file run. */
-export function playground() {
+/** Starts a browser and both playground servers for the duration of a test file. */
+export function setUpPlayground() {
   const servers = {};
   const addressOf = (engine) => servers[engine].address;
-  const started = {
+  const fixture = {
     addressOf,
-    visit: (engine, { hash = "", ...options } = {}) => visit(started.browser, addressOf(engine) + hash, options),
+    visit: (engine, { hash = "", ...options } = {}) => visit(fixture.browser, addressOf(engine) + hash, options),
   };
   before(async () => {
-    started.browser = await launch();
+    fixture.browser = await launchBrowser();
     servers.wasm = await serveFiles();
-    servers.native = await serveLab();
+    servers.native = await servePlayground();
   });
   after(async () => {
-    await started.browser?.close();
+    await fixture.browser?.close();
     for (const server of Object.values(servers)) server.stop();
   });
-  return started;
+  return fixture;
 }
 
 /**
- * A test of the playground with one of its engines, or with both if ENGINES is `all`: the page asks them the same questions,
- * and whether their answers are the same is checked when the engine is built.
+ * Registers a playground test for one engine, or for both if ENGINES is `all`. One is usually enough: the page sends
+ * the same requests to both, and the build checks that their responses match.
  */
-export function testWith(engine, name, body) {
-  for (const one of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) test(`${one}: ${name}`, () => body(one));
+export function testWithEngine(engine, name, body) {
+  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) test(`${each}: ${name}`, () => body(each));
 }
 
-export function launch() {
+/** Launches headless Chromium. */
+export function launchBrowser() {
   return chromium.launch({
     executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
     args: [
@@ -72,7 +73,7 @@ export function launch() {
   });
 }
 
-/** Opens an address in a context of its own, until the page says it is ready; with what it logged and asked for. */
+/** Opens a URL in a new context and waits until the page is ready. Also returns its errors and network requests. */
 export async function visit(browser, address, options = {}) {
   const context = await browser.newContext({ viewport: { width: 1600, height: 1000 }, colorScheme: "light", ...options });
   const page = await context.newPage();
@@ -87,34 +88,36 @@ export async function visit(browser, address, options = {}) {
 
 const axe = fs.readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
-/** What breaks WCAG's levels A and AA in a page, or in the part of it that axe's `context` names: the rules, with the elements. */
-export async function violations(page, context) {
+/**
+ * Returns the WCAG A and AA violations in a page, or in the part selected by the axe `context`, with their elements.
+ */
+export async function accessibilityViolations(page, context) {
   await page.evaluate(axe);
-  // To list what passes, too, takes much longer.
+  // Collecting the passing checks too would take much longer.
   const options = { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"], resultTypes: ["violations"] };
   const found = await page.evaluate(([context, options]) => globalThis.axe.run(context ?? document, options), [context, options]);
   return found.violations.map(({ id, nodes }) => [id, ...nodes.map(({ html, failureSummary }) => `${html} ${failureSummary}`)]);
 }
 
 /**
- * Waits until a function says so in the page, also in the one that a link is just leading to. Playwright's own `waitForFunction`
- * evaluates text, which the policy forbids.
+ * Polls `predicate` in the page until it is true, also across a navigation. Playwright's `waitForFunction` evaluates a
+ * string, which the content security policy forbids.
  */
-export async function until(page, says, argument, timeout = 30_000) {
-  const ends = performance.now() + timeout;
-  const left = (error) => {
+export async function waitUntil(page, predicate, argument, timeout = 30_000) {
+  const deadline = performance.now() + timeout;
+  const ignoreNavigation = (error) => {
     if (!/Execution context was destroyed/.test(error.message)) throw error;
   };
-  while (!(await page.evaluate(says, argument).catch(left))) {
-    if (performance.now() > ends) throw new Error(`not within ${timeout} ms: ${says}`);
-    await new Promise((later) => setTimeout(later, 20));
+  while (!(await page.evaluate(predicate, argument).catch(ignoreNavigation))) {
+    if (performance.now() > deadline) throw new Error(`timed out after ${timeout} ms waiting for ${predicate}`);
+    await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }
 
-/** Opens a page from disk and waits until its pictures are drawn; as `visit`, with the milliseconds it took. */
-export async function open(browser, file, { hash = "", ...options } = {}) {
-  const began = performance.now();
+/** Opens a page from disk like `visit`, and waits until it is drawn. Also returns the elapsed `duration` in ms. */
+export async function openFile(browser, file, { hash = "", ...options } = {}) {
+  const startTime = performance.now();
   const visited = await visit(browser, `file://${file}${hash}`, options);
-  await visited.page.evaluate(() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))));
-  return { ...visited, took: performance.now() - began };
+  await visited.page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+  return { ...visited, duration: performance.now() - startTime };
 }

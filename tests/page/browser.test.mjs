@@ -1,35 +1,35 @@
-// The page in a browser, opened from disk as a reader does.
+// Browser tests of the HTML viewer, opened from disk.
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import path from "node:path";
 import { after, before, test } from "node:test";
-import { launch, open, until, violations } from "./browser.mjs";
-import { fileOf, folder, linesOf } from "./pages.mjs";
+import { accessibilityViolations, launchBrowser, openFile, waitUntil } from "./browser.mjs";
+import { pagePath, pagesDir, readJsonLines } from "./pages.mjs";
 
 let browser;
-before(async () => (browser = await launch()));
+before(async () => (browser = await launchBrowser()));
 after(() => browser?.close());
 
-const split = (options) => open(browser, fileOf("split-brain"), options);
+const openSplitBrain = (options) => openFile(browser, pagePath("split-brain"), options);
 const viewOf = (page) => page.evaluate(() => {
   const { from, until, t, node, operation, stop, routine } = schism.view;
   return { from, until, t, node, operation, stop, routine };
 });
-/** Two frames: what was asked for is drawn. */
-const drawn = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+/** Waits for two animation frames, by which time pending changes are drawn. */
+const waitForRedraw = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
 const pixels = (page, pane) => page.evaluate((index) => document.querySelectorAll(".stage canvas")[index].toDataURL(), pane);
 
-test("it opens from disk without an error and asks nobody", async () => {
-  const { context, errors, requests } = await split();
+test("the viewer opens from disk without errors or network requests", async () => {
+  const { context, errors, requests } = await openSplitBrain();
   assert.deepEqual(errors, []);
   assert.deepEqual(requests.filter((url) => !url.startsWith("file:") && !url.startsWith("blob:") && !url.startsWith("data:")), []);
   assert.equal(requests.length, 1);
   await context.close();
 });
 
-test("the verdicts are those of the command", async () => {
-  const { page, context } = await split();
-  const outcomes = linesOf("split-brain").filter(({ kind }) => kind === "outcome");
+test("the verdicts match the command's output", async () => {
+  const { page, context } = await openSplitBrain();
+  const outcomes = readJsonLines("split-brain").filter(({ kind }) => kind === "outcome");
   for (const outcome of outcomes) {
     const card = page.locator(`.card[data-system="${outcome.system}"]`);
     assert.equal(await card.getAttribute("data-verdict"), outcome.verdict);
@@ -43,46 +43,46 @@ test("the verdicts are those of the command", async () => {
   await context.close();
 });
 
-test("the tour leads to the cut, the primaries, the conflict, the lost write and the refusal", async () => {
-  const { page, context } = await split();
-  const told = [/Partition east \| west/, /n1 and n3 act as primary/, /neither knew of the other's operation/, /is gone/, /2 of 5 voters, and a commit takes 3/];
-  for (const [index, words] of told.entries()) {
+test("the tour visits the partition, the split-brain, the conflict, the lost write and the minority outage", async () => {
+  const { page, context } = await openSplitBrain();
+  const expected = [/Partition east \| west/, /n1 and n3 both act as leader/, /neither knew of the other's operation/, /was lost/, /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/];
+  for (const [index, pattern] of expected.entries()) {
     await page.keyboard.press("n");
-    assert.match(await page.locator("#stop-text").textContent(), words);
+    assert.match(await page.locator("#stop-text").textContent(), pattern);
     const { stop, t, from, until } = await viewOf(page);
     assert.equal(stop, index);
     assert.ok(from <= t && t <= until);
   }
-  const refusal = page.locator('.pane[data-system="raft"] .refusal');
-  assert.match(await refusal.textContent(), /got no acknowledgement/);
+  const outage = page.locator('.pane[data-system="raft"] .refusal');
+  assert.match(await outage.textContent(), /received no acknowledgement/);
   await page.keyboard.press("3");
   assert.equal((await viewOf(page)).stop, 2);
   await context.close();
 });
 
-test("the crosshair is in both panes, and tells what it points at", async () => {
-  const { page, context } = await split({ hash: "#t=8.5&zoom=8.36-8.77" });
+test("hovering shows a cursor in both panes and describes the item under the pointer", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=8.5&zoom=8.36-8.77" });
   const before = await pixels(page, 1);
   const box = await page.locator(".stage canvas").first().boundingBox();
   await page.mouse.move(box.x + box.width * 0.6, box.y + 150);
-  await drawn(page);
+  await waitForRedraw(page);
   assert.notEqual(await pixels(page, 1), before);
   assert.match(await page.locator(".under").first().textContent(), /^8\.\d{3} s/);
   await context.close();
 });
 
-test("a click chooses the instant, and the state below is that of it", async () => {
-  const { page, context } = await split({ hash: "#t=8&zoom=7-9" });
+test("a click sets the time and updates the inspector", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=8&zoom=7-9" });
   const box = await page.locator(".stage canvas").first().boundingBox();
   await page.mouse.click(box.x + box.width * 0.7, box.y + 60);
   const { t } = await viewOf(page);
   assert.ok(t > 8200 && t < 8600, `${t}`);
-  await until(page, (text) => [...document.querySelectorAll(".panel h3")].every((title) => title.textContent === text), `State at ${(t / 1000).toFixed(3)} s`);
+  await waitUntil(page, (text) => [...document.querySelectorAll(".panel h3")].every((title) => title.textContent === text), `State at ${(t / 1000).toFixed(3)} s`);
   await context.close();
 });
 
-test("a drag pans, a double click zooms, Ctrl and the wheel zoom", async () => {
-  const { page, context } = await split({ hash: "#t=8&zoom=7-9" });
+test("dragging pans, and Ctrl with the wheel zooms", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=8&zoom=7-9" });
   const box = await page.locator(".stage canvas").first().boundingBox();
   const [x, y] = [box.x + box.width / 2, box.y + 120];
   await page.mouse.move(x, y);
@@ -94,61 +94,61 @@ test("a drag pans, a double click zooms, Ctrl and the wheel zoom", async () => {
   await page.keyboard.down("Control");
   await page.mouse.wheel(0, -200);
   await page.keyboard.up("Control");
-  await until(page, (width) => schism.view.until - schism.view.from < width, 1900);
+  await waitUntil(page, (width) => schism.view.until - schism.view.from < width, 1900);
   await context.close();
 });
 
-test("the scrubber steps, slides and plays, and the state follows", async () => {
-  const { page, context } = await split({ hash: "#t=8.45" });
+test("the scrubber steps, seeks and plays, and the inspector follows", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=8.45" });
   await page.locator("#forward").click();
   const { t } = await viewOf(page);
   assert.ok(t > 8450 && t < 8500);
   assert.match(await page.locator("#said").textContent(), /^8\.4\d\d s/);
   await page.locator("#time").fill("9000");
   assert.equal((await viewOf(page)).t, 9000);
-  await until(page, () => document.querySelector(".panel h3").textContent === "State at 9.000 s");
-  // In the second pane n1 and n3 hold different values: split-brain, in the stores.
+  await waitUntil(page, () => document.querySelector(".panel h3").textContent === "State at 9.000 s");
+  // In the second pane, split-brain leaves different values in the stores of n1 and n3.
   assert.ok((await page.locator('.pane[data-system="dual-primary"] tr.differ').count()) > 0);
   assert.equal(await page.locator('.pane[data-system="raft"] tr.differ').count(), 0);
   await page.locator("#play").click();
-  await until(page, () => schism.view.t > 9005);
+  await waitUntil(page, () => schism.view.t > 9005);
   await page.locator("#play").click();
   await context.close();
 });
 
-test("an operation that is chosen shows its life", async () => {
-  const { page, context } = await split({ hash: "#op=250" });
-  await until(page, () => document.querySelectorAll(".life:not(:empty)").length === 2);
+test("selecting an operation shows its waterfall", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#op=250" });
+  await waitUntil(page, () => document.querySelectorAll(".life:not(:empty)").length === 2);
   const [raft, pair] = await page.locator(".life").allTextContents();
-  assert.match(raft, /^#250 of client 3, cas k3 214->250, offered at 6\.59 s, took 1\.88 s and was served\./);
-  assert.match(raft, /behind an earlier operation of its client.*the request to n5.*asks other nodes.*the answer from n5/);
-  assert.match(pair, /the request to n3.*n3 works on it.*the answer from n3/);
+  assert.match(raft, /^#250 of client 3, cas k3 214->250, issued at 6\.59 s, took 1\.88 s and was served\./);
+  assert.match(raft, /queued behind the client's previous operation.*request to n5.*waits for (replication|confirmation).*response from n5/);
+  assert.match(pair, /request to n3.*n3 processes the request.*response from n3/);
   await page.keyboard.press("Escape");
-  await until(page, () => document.querySelectorAll(".life:not(:empty)").length === 0);
+  await waitUntil(page, () => document.querySelectorAll(".life:not(:empty)").length === 0);
   await context.close();
 });
 
-test("a link opens what it names, and follows the view", async () => {
-  const { page, context } = await split({ hash: "#t=8.45&node=n4&op=341&zoom=8.2-8.9" });
+test("the URL fragment and the view stay in sync", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=8.45&node=n4&op=341&zoom=8.2-8.9" });
   assert.deepEqual(await viewOf(page), { from: 8200, until: 8900, t: 8450, node: 4, operation: 341, stop: null, routine: false });
   await page.keyboard.press("-");
-  await until(page, () => !location.hash.includes("zoom=8.2-8.9"));
+  await waitUntil(page, () => !location.hash.includes("zoom=8.2-8.9"));
   assert.match(await page.evaluate(() => location.hash), /^#t=8.45&node=n4&op=341&zoom=/);
   await context.close();
 });
 
-test("all of it can be reached by keys", async () => {
-  const { page, context } = await split();
-  const whole = await viewOf(page);
+test("every control has a keyboard shortcut", async () => {
+  const { page, context } = await openSplitBrain();
+  const initial = await viewOf(page);
   await page.keyboard.press("+");
   const zoomed = await viewOf(page);
-  assert.ok(zoomed.until - zoomed.from < whole.until - whole.from);
+  assert.ok(zoomed.until - zoomed.from < initial.until - initial.from);
   await page.keyboard.press("d");
   assert.ok((await viewOf(page)).from > zoomed.from);
   await page.keyboard.press("0");
-  assert.equal((await viewOf(page)).until, whole.until);
+  assert.equal((await viewOf(page)).until, initial.until);
   await page.keyboard.press("ArrowRight");
-  assert.ok((await viewOf(page)).t > whole.t);
+  assert.ok((await viewOf(page)).t > initial.t);
   await page.keyboard.press("h");
   assert.equal((await viewOf(page)).routine, true);
   await page.keyboard.press("?");
@@ -162,50 +162,50 @@ test("all of it can be reached by keys", async () => {
   await context.close();
 });
 
-test("filters hide, and say how much", async () => {
-  const { page, context } = await split({ hash: "#t=5&zoom=4.8-5.2" });
+test("filters hide messages and report how many", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=5&zoom=4.8-5.2" });
   const counts = page.locator(".counts").first();
   assert.match(await counts.textContent(), /each an arrow\. \d+ heartbeats and AppendEntries without effect are collapsed\./);
   await page.locator(".menu summary").click();
   await page.locator('[data-kind="append_entries"]').uncheck();
-  await drawn(page);
+  await waitForRedraw(page);
   assert.match(await counts.textContent(), /\d+ are hidden by the filters/);
   await page.locator("#all").click();
-  await drawn(page);
+  await waitForRedraw(page);
   assert.match(await counts.textContent(), /shown as counts over time: zoom in for arrows/);
   await context.close();
 });
 
-test("it is light or dark as the system is, and as the reader likes", async () => {
-  const { page, context } = await split({ colorScheme: "dark" });
-  const ground = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
-  const dark = await ground();
-  const picture = await pixels(page, 0);
+test("the theme follows the system preference and can be toggled", async () => {
+  const { page, context } = await openSplitBrain({ colorScheme: "dark" });
+  const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const dark = await background();
+  const darkPixels = await pixels(page, 0);
   await page.locator("#theme").click();
-  await drawn(page);
-  assert.equal(await ground(), "rgb(255, 255, 255)");
-  assert.notEqual(dark, await ground());
-  assert.notEqual(await pixels(page, 0), picture);
+  await waitForRedraw(page);
+  assert.equal(await background(), "rgb(255, 255, 255)");
+  assert.notEqual(dark, await background());
+  assert.notEqual(await pixels(page, 0), darkPixels);
   await context.close();
 });
 
-test("it keeps to WCAG AA, light and dark", async () => {
+test("the viewer meets WCAG AA in both themes", async () => {
   for (const colorScheme of ["light", "dark"]) {
-    const { page, context } = await split({ colorScheme, hash: "#t=8.682&node=n4" });
+    const { page, context } = await openSplitBrain({ colorScheme, hash: "#t=8.682&node=n4" });
     await page.keyboard.press("3");
     await page.locator(".menu summary").click();
     for (const details of await page.locator("#tables > details > summary").all()) await details.click();
-    assert.deepEqual(await violations(page), [], colorScheme);
+    assert.deepEqual(await accessibilityViolations(page), [], colorScheme);
     await context.close();
   }
 });
 
-test("it fits a narrow screen and goes to paper", async () => {
-  const { page, context, errors } = await split({ viewport: { width: 420, height: 900 } });
+test("the viewer fits a narrow screen and prints", async () => {
+  const { page, context, errors } = await openSplitBrain({ viewport: { width: 420, height: 900 } });
   assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 420);
   await page.emulateMedia({ media: "print" });
   assert.equal(await page.locator(".scrubber").isVisible(), false);
-  // No frame comes between the event and the paper: the pictures must be there at once, and the tables open.
+  // No frame runs between the event and printing, so the timelines must be drawn and the tables opened synchronously.
   const inked = await page.evaluate(() => {
     dispatchEvent(new Event("beforeprint"));
     const canvas = document.querySelector(".stage canvas");
@@ -220,14 +220,14 @@ test("it fits a narrow screen and goes to paper", async () => {
   await context.close();
 });
 
-/** The part of the screen between the tour and the scrubber, and a pane's picture, in pixels from the top. */
-const sight = (page, system) => page.evaluate((name) => {
-  const [tour, scrubber, stage] = [".tour", ".scrubber", `.pane[data-system="${name}"] .stage`].map((one) => document.querySelector(one).getBoundingClientRect());
+/** Returns the visible range between the tour and the scrubber, and the extent of a timeline, in viewport pixels. */
+const visibleArea = (page, system) => page.evaluate((name) => {
+  const [tour, scrubber, stage] = [".tour", ".scrubber", `.pane[data-system="${name}"] .stage`].map((item) => document.querySelector(item).getBoundingClientRect());
   return { from: Math.max(0, tour.bottom), until: scrubber.top, top: stage.top, bottom: stage.bottom };
 }, system);
 
-/** Everything that is written into pictures from now on, with the box that it fills. */
-const written = (page) => page.evaluate(() => {
+/** Starts recording all text drawn on canvases, with bounding boxes, in `globalThis.writing`. */
+const recordCanvasText = (page) => page.evaluate(() => {
   globalThis.writing = [];
   const { fillText } = CanvasRenderingContext2D.prototype;
   CanvasRenderingContext2D.prototype.fillText = function write(text, x, y) {
@@ -238,126 +238,126 @@ const written = (page) => page.evaluate(() => {
   };
 });
 
-test("on a narrow screen the tour shows the pane that it speaks of, and its own words", async () => {
+test("on a narrow screen, each tour stop shows its pane and its text", async () => {
   for (const colorScheme of ["light", "dark"]) {
-    const { page, context } = await split({ viewport: { width: 390, height: 844 }, colorScheme });
+    const { page, context } = await openSplitBrain({ viewport: { width: 390, height: 844 }, colorScheme });
     const systems = ["dual-primary", "dual-primary", "dual-primary", "raft"];
     for (const [index, system] of systems.entries()) {
       await page.keyboard.press(String(index + 2));
-      await drawn(page);
+      await waitForRedraw(page);
       assert.match(await page.locator("#stop-text").textContent(), new RegExp(`^${system}\\. `));
-      const { from, until: bottom, top } = await sight(page, system);
+      const { from, until: bottom, top } = await visibleArea(page, system);
       assert.ok(from > 60 && from < 844 / 2, `the tour ends at ${from}`);
-      assert.ok(top >= from && top < from + 80 && bottom - top > 300, `${system}'s picture begins at ${top}, below ${from}`);
+      assert.ok(top >= from && top < from + 80 && bottom - top > 300, `${system}'s timeline starts at ${top}, below ${from}`);
       const current = await page.locator('#stops [aria-current="step"]').boundingBox();
-      assert.ok(current.x >= 0 && current.x + Math.min(current.width, 200) <= 390, "the stop's number is in sight");
+      assert.ok(current.x >= 0 && current.x + Math.min(current.width, 200) <= 390, "the stop's number is visible");
     }
     assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 390);
     await context.close();
   }
 });
 
-test("below the rings, the picture begins above the fold, with its legend where there is room", async () => {
+test("the timeline starts within one screen of the summary, and the legend is open if there is room", async () => {
   for (const [width, height, open] of [[1280, 800, false], [390, 844, false], [1600, 1300, true]]) {
-    const { page, context } = await split({ viewport: { width, height } });
+    const { page, context } = await openSplitBrain({ viewport: { width, height } });
     await page.evaluate(() => document.querySelector(".top").scrollIntoView());
     assert.equal(await page.evaluate(() => document.querySelector(".legend").open), open, `${width} x ${height}`);
-    const { top, until: bottom } = await sight(page, "raft");
-    if (width > 640) assert.ok(bottom - top > 150, `${bottom - top} pixels of it are in sight`);
-    // A closed legend is above the first picture, not beside it.
+    const { top, until: bottom } = await visibleArea(page, "raft");
+    if (width > 640) assert.ok(bottom - top > 150, `${bottom - top} pixels of the timeline are visible`);
+    // A closed legend is above the first timeline, not beside it.
     const [legend, pane] = [await page.locator(".legend").boundingBox(), await page.locator(".pane").first().boundingBox()];
     assert.ok(legend.y + legend.height <= pane.y && Math.abs(legend.x - pane.x) < 2);
     await context.close();
   }
 });
 
-test("what is found is brought into sight", async () => {
+test("a search result is scrolled into view", async () => {
   for (const viewport of [{ width: 1280, height: 800 }, { width: 390, height: 844 }]) {
-    const { page, context } = await split({ viewport });
+    const { page, context } = await openSplitBrain({ viewport });
     for (const text of ["#341", "n5", "m4.17"]) {
       await page.locator("#search").fill(text);
       const [, system] = / ([\w-]+): /.exec(await page.locator("#results li").last().textContent()) ?? assert.fail(`${text}: nothing found`);
       await page.locator("#results button").last().click();
-      await drawn(page);
-      const { from, until: bottom, top, bottom: end } = await sight(page, system);
-      assert.ok(top < bottom - 40 && end > from + 40, `${text}: the picture from ${top} to ${end}, in sight ${from} to ${bottom}`);
-      assert.equal(await page.locator("#results").isVisible(), false, "nothing lies above it");
+      await waitForRedraw(page);
+      const { from, until: bottom, top, bottom: end } = await visibleArea(page, system);
+      assert.ok(top < bottom - 40 && end > from + 40, `${text}: the timeline spans ${top} to ${end}, visible range ${from} to ${bottom}`);
+      assert.equal(await page.locator("#results").isVisible(), false, "the result list is closed");
       if (text !== "#341") continue;
-      // Not only the picture: the row of the client that asked.
+      // The row of the operation's client must be visible too.
       const row = await page.evaluate((name) => {
-        const run = schism.runs.find((one) => one.system === name);
+        const run = schism.runs.find((item) => item.system === name);
         const clients = run.sites.flatMap((site) => site.clients);
         return clients.indexOf(run.byId.get(341).client);
       }, system);
       const rows = await page.evaluate((name) => document.querySelector(`.pane[data-system="${name}"] canvas`).getBoundingClientRect().bottom, system);
       const charts = 4 * 48;
       const y = rows - charts - 14 - (6 - row) * 15;
-      assert.ok(y > from && y < bottom, `the client's row is at ${y}, in sight ${from} to ${bottom}`);
+      assert.ok(y > from && y < bottom, `the client's row is at ${y}, visible range ${from} to ${bottom}`);
     }
     await context.close();
   }
 });
 
-test("a time axis always has a scale", async () => {
+test("the time axis has at least three labels at every zoom level", async () => {
   for (const width of [390, 1280]) {
-    const { page, context } = await split({ viewport: { width, height: 800 } });
-    await written(page);
-    for (const [zoom, least] of [["8.45-8.454", 3], ["8.4-8.51", 3], ["8.36-8.77", 3], ["3-4.05", 3], ["5-15", 3], ["0-26", 3]]) {
-      // As when the address is just being written, as it is a moment after every change of the view.
+    const { page, context } = await openSplitBrain({ viewport: { width, height: 800 } });
+    await recordCanvasText(page);
+    for (const [zoom, min] of [["8.45-8.454", 3], ["8.4-8.51", 3], ["8.36-8.77", 3], ["3-4.05", 3], ["5-15", 3], ["0-26", 3]]) {
+      // Simulate the race with the timer that rewrites the URL shortly after every view change.
       await page.evaluate((hash) => {
         const before = location.hash;
         writing.length = 0;
         location.hash = hash;
         history.replaceState(null, "", before);
       }, `#t=8.45&zoom=${zoom}`);
-      // A busy machine may show several frames before it tells the page of the link.
-      await until(page, (zoom) => `${schism.view.from / 1000}-${schism.view.until / 1000}` === zoom, zoom);
-      await drawn(page);
+      // A busy machine may render several frames before it fires `hashchange`.
+      await waitUntil(page, (zoom) => `${schism.view.from / 1000}-${schism.view.until / 1000}` === zoom, zoom);
+      await waitForRedraw(page);
       const times = await page.evaluate(() => writing.filter(({ text, pane }) => pane === "raft" && /^[\d.]+ s$/.test(text)).slice(-12));
       const texts = [...new Set(times.map(({ text }) => text))];
-      assert.ok(texts.length >= least, `${zoom} s at ${width}: ${texts}`);
+      assert.ok(texts.length >= min, `${zoom} s at ${width}: ${texts}`);
     }
     await context.close();
   }
 });
 
-test("the words of the conflict cover no others", async () => {
+test("the conflict label does not overlap other text", async () => {
   for (const width of [390, 1280, 1600]) {
-    const { page, context } = await split({ viewport: { width, height: 900 } });
-    await written(page);
+    const { page, context } = await openSplitBrain({ viewport: { width, height: 900 } });
+    await recordCanvasText(page);
     await page.keyboard.press("3");
-    await drawn(page);
+    await waitForRedraw(page);
     const all = (await page.evaluate(() => writing)).filter(({ pane }) => pane === "dual-primary");
     const last = all.findLastIndex(({ text }) => text.includes("✗"));
     assert.match(all[last].text, /^put k0=300 {2}✗ {2}put k0=221$/);
-    const plate = { left: all[last].left - 5, right: all[last].right + 5, top: all[last].top - 3, bottom: all[last].bottom + 3 };
-    // All that the same drawing wrote: from the axis on.
+    const callout = { left: all[last].left - 5, right: all[last].right + 5, top: all[last].top - 3, bottom: all[last].bottom + 3 };
+    // The text drawn earlier in the same frame, starting from the fault label.
     const frame = all.slice(all.findLastIndex(({ text }, index) => index < last && text.includes("partition")), last);
-    const covered = frame.filter(({ left, right, top, bottom }) => left < plate.right && plate.left < right && top < plate.bottom && plate.top < bottom);
+    const covered = frame.filter(({ left, right, top, bottom }) => left < callout.right && callout.left < right && top < callout.bottom && callout.top < bottom);
     assert.deepEqual(covered, [], `${width}`);
     assert.ok(frame.length > 10);
     await context.close();
   }
 });
 
-test("an entry of a log tells its own command", async () => {
-  const { page, context } = await split({ hash: "#t=8.45" });
+test("a log entry shows its own command", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=8.45" });
   const titles = await page.locator('.pane[data-system="raft"] td.entry').evaluateAll((cells) => cells.map(({ title }) => title));
   assert.ok(titles.filter((title) => /: #\d+ (put|cas|delete|get) k\d/.test(title)).length > 10, titles.join("\n"));
   assert.ok(titles.every((title) => !/neighbour|\?$/.test(title)));
   await context.close();
 });
 
-test("nothing runs in the page but its own script, and nothing leaves it", async () => {
+test("the content security policy blocks injected scripts and network requests", async () => {
   const name = '<img src=x onerror="globalThis.harmed = 1"><script>globalThis.harmed = 1</script>';
-  const file = path.join(folder, "hostile.html");
-  // As if an escape were forgotten: the name is in the page as markup.
-  const html = fs.readFileSync(fileOf("split-brain"), "utf8").replace(/<h1>[^<]*<\/h1>/, `<h1>${name}</h1>`);
+  const file = path.join(pagesDir, "hostile.html");
+  // Simulate a missing escape by inserting the name as markup.
+  const html = fs.readFileSync(pagePath("split-brain"), "utf8").replace(/<h1>[^<]*<\/h1>/, `<h1>${name}</h1>`);
   assert.ok(html.includes(name));
   fs.writeFileSync(file, html);
-  const { page, context, errors } = await open(browser, file);
+  const { page, context, errors } = await openFile(browser, file);
   await page.keyboard.press("3");
-  await until(page, () => schism.view.stop === 2);
+  await waitUntil(page, () => schism.view.stop === 2);
   const reached = await page.evaluate(() => fetch("https://example.com/").then(() => true, () => false));
   assert.equal(reached, false);
   assert.equal(await page.evaluate(() => globalThis.harmed), undefined);
@@ -366,38 +366,38 @@ test("nothing runs in the page but its own script, and nothing leaves it", async
   await context.close();
 });
 
-test("a tour, a search, a theme, a table and paper break no policy", async () => {
-  const { page, context, errors } = await split();
+test("the tour, search, theme, tables and printing do not violate the content security policy", async () => {
+  const { page, context, errors } = await openSplitBrain();
   for (const key of ["1", "2", "3", "4", "5", "6", "t", "h", "?", "Escape"]) await page.keyboard.press(key);
   await page.locator("#search").fill("n4");
   await page.locator("#results button").first().click();
   for (const details of await page.locator("#tables > details > summary").all()) await details.click();
   await page.evaluate(() => dispatchEvent(new Event("beforeprint")));
-  await drawn(page);
+  await waitForRedraw(page);
   assert.deepEqual(errors, []);
-  // A colour that comes through a style of its own is there.
+  // Colours set through the `style` property are applied.
   await page.evaluate(() => schism.view.go(8450));
   const term = await page.locator("td.entry").first().evaluate((cell) => getComputedStyle(cell).getPropertyValue("--term"));
   assert.match(term, /^#/);
   await context.close();
 });
 
-test("a minute of chaos opens fast and draws smoothly", async () => {
-  const file = fileOf("chaos");
+test("a one-minute chaos run opens quickly and redraws smoothly", async () => {
+  const file = pagePath("chaos");
   assert.ok(fs.statSync(file).size < 10_000_000);
-  const { page, context, errors, took } = await open(browser, file);
-  assert.ok(took < 10_000, `took ${took} ms`);
+  const { page, context, errors, duration } = await openFile(browser, file);
+  assert.ok(duration < 10_000, `took ${duration} ms`);
   const frames = await page.evaluate(async () => {
     const times = [];
     for (let i = 0; i < 20; i++) {
-      const began = performance.now();
+      const startTime = performance.now();
       schism.view.zoom(i < 10 ? 0.8 : 1.25, 20000);
       await new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
-      times.push(performance.now() - began);
+      times.push(performance.now() - startTime);
     }
     return times.sort((a, b) => a - b);
   });
-  console.log(`chaos: ${Math.round(fs.statSync(file).size / 1024)} KiB, open in ${Math.round(took)} ms, two frames in ${Math.round(frames[10])} ms (median)`);
+  console.log(`chaos: ${Math.round(fs.statSync(file).size / 1024)} KiB, open in ${Math.round(duration)} ms, two frames in ${Math.round(frames[10])} ms (median)`);
   assert.ok(frames[10] < 500, `two frames took ${frames[10]} ms`);
   assert.match(await page.locator(".counts").textContent(), /^[\d,]+ messages in view/);
   assert.deepEqual(errors, []);

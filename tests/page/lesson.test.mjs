@@ -1,98 +1,98 @@
-// Lessons in a browser, with both engines: the engine as WebAssembly in a folder of static files, and the lab.
+// Browser tests of the lessons, with the WebAssembly engine on a static site and with the native server.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
-import { addressOf, addressOfCase, caseIn, figureAt, isLesson, placeOf, questionOf, wanted } from "../../crates/classroom/src/lab/page/asked.mjs";
-import { playground, schism, testWith, until, violations } from "./browser.mjs";
+import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "../../crates/classroom/src/playground/page/lesson_url.mjs";
+import { accessibilityViolations, classroomBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lesson-"));
-const started = playground();
+const fixture = setUpPlayground();
 after(() => fs.rmSync(scratch, { recursive: true }));
 
-const open = (engine, hash, options = {}) => started.visit(engine, { hash, ...options });
-const predict = "form.predict button[type=submit]";
+const open = (engine, hash, options = {}) => fixture.visit(engine, { hash, ...options });
+const SUBMIT_BUTTON = "form.predict button[type=submit]";
 const reveal = async (page) => {
-  await page.click(predict);
+  await page.click(SUBMIT_BUTTON);
   await page.locator("#outcome:not([hidden])").waitFor({ timeout: 120_000 });
 };
 
-test("an address is a lesson, and says whose", () => {
-  assert.ok(isLesson("#lessons") && isLesson("#lesson=retry-storm") && !isLesson("#lessonless") && !isLesson("#split-brain"));
-  const asked = { lesson: "retry-storm", student: "s.1-2" };
-  assert.deepEqual(wanted(addressOf(asked)), { ...asked, seed: null });
-  const solved = { case: "dns-is-slow", asked: [2, 6], seed: "9", cause: "c" };
-  assert.ok(isLesson(addressOfCase(solved)) && caseIn("#lesson=dns-outage") === null);
-  assert.deepEqual(caseIn(addressOfCase(solved)), solved);
-  assert.deepEqual(caseIn("#case=dns-is-slow"), { case: "dns-is-slow", asked: [] });
-  assert.deepEqual(questionOf(wanted("#lesson=dns-outage&seed=9"), "lesson"), { ask: "lesson", lesson: "dns-outage", seed: "9" });
-  assert.deepEqual(questionOf(wanted("#lesson=dns-outage&seed=9&student=ada"), "lesson"), { ask: "lesson", lesson: "dns-outage", student: "ada" });
+test("lesson and case parameters round-trip through the URL fragment", () => {
+  assert.ok(isLessonHash("#lessons") && isLessonHash("#lesson=retry-storm") && !isLessonHash("#lessonless") && !isLessonHash("#split-brain"));
+  const params = { lesson: "retry-storm", student: "s.1-2" };
+  assert.deepEqual(parseLessonHash(toLessonHash(params)), { ...params, seed: null });
+  const progress = { case: "dns-is-slow", asked: [2, 6], seed: "9", cause: "c" };
+  assert.ok(isLessonHash(toCaseHash(progress)) && parseCaseHash("#lesson=dns-outage") === null);
+  assert.deepEqual(parseCaseHash(toCaseHash(progress)), progress);
+  assert.deepEqual(parseCaseHash("#case=dns-is-slow"), { case: "dns-is-slow", asked: [] });
+  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9"), "lesson"), { ask: "lesson", lesson: "dns-outage", seed: "9" });
+  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9&student=ada"), "lesson"), { ask: "lesson", lesson: "dns-outage", student: "ada" });
 });
 
-test("a slider's place and its figure belong together, for shares and for sizes that are not known", () => {
-  assert.deepEqual([0, 500, 1000].map((place) => figureAt("%", place)), [0, 50, 100]);
+test("slider positions and values round-trip on linear and logarithmic scales", () => {
+  assert.deepEqual([0, 500, 1000].map((position) => sliderToValue("%", position)), [0, 50, 100]);
   for (const unit of ["%", "ms", ""]) {
-    for (const place of [0, 130, 500, 999, 1000]) assert.ok(Math.abs(placeOf(unit, figureAt(unit, place)) - place) <= 4, `${unit} ${place}`);
+    for (const position of [0, 130, 500, 999, 1000]) assert.ok(Math.abs(valueToSlider(unit, sliderToValue(unit, position)) - position) <= 4, `${unit} ${position}`);
   }
-  assert.ok(figureAt("ms", 0) === 0.1 && figureAt("ms", 1000) === 100_000);
+  assert.ok(sliderToValue("ms", 0) === 0.1 && sliderToValue("ms", 1000) === 100_000);
 });
 
-testWith("wasm", "a student predicts, sees the runs, and hands in what the teacher's grading accepts", async (engine) => {
+testWithEngine("wasm", "a student predicts, sees the results, and saves an answer that grading accepts", async (engine) => {
   const { page, context, errors, requests } = await open(engine, "#lesson=retry-storm&student=ada");
   assert.match(await page.locator("main").innerText(), /The stall is over/);
   assert.ok((await page.locator(".many svg").count()) >= 6, "the evidence is drawn");
-  // Nothing of the answer is there, and nothing runs before all is predicted.
+  // No results are shown, and nothing runs, until every question is answered.
   assert.equal(await page.locator("#outcome").isVisible(), false);
   assert.doesNotMatch(await page.locator("main").innerText(), /trigger, not the cause|metastable/);
   await page.getByLabel(/A retry budget/).check();
-  await page.getByLabel(/After random pauses/).check();
+  await page.getByLabel(/After random delays/).check();
   const letters = await page.locator("input[type=radio]:checked").evaluateAll((all) => all.map(({ value }) => value).join());
-  await page.click(predict);
+  await page.click(SUBMIT_BUTTON);
   assert.match(await page.locator("[role=alert]").innerText(), /question 1 first/);
   await page.getByRole("spinbutton").fill("150");
-  await page.click(predict);
-  await page.getByText(/percentage that cannot be/).waitFor({ timeout: 60_000 });
+  await page.click(SUBMIT_BUTTON);
+  await page.getByText(/is out of range/).waitFor({ timeout: 60_000 });
   await page.getByRole("spinbutton").fill("0");
   await reveal(page);
-  assert.match(await page.locator("#outcome").innerText(), /3 of 3 right/);
+  assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
   await page.click("#claims summary");
-  assert.match(await page.locator("#outcome").innerText(), /predicted 0\.0 %, measured 0\.0 %, you said 0\.0 %/);
+  assert.match(await page.locator("#outcome").innerText(), /predicted 0\.0 %, measured 0\.0 %, you predicted 0\.0 %/);
   const [download] = await Promise.all([page.waitForEvent("download"), page.click("#handin")]);
   assert.equal(download.suggestedFilename(), "ada-retry-storm.json");
-  const folder = fs.mkdtempSync(path.join(scratch, `${engine}-`));
-  const saved = path.join(folder, download.suggestedFilename());
+  const dir = fs.mkdtempSync(path.join(scratch, `${engine}-`));
+  const saved = path.join(dir, download.suggestedFilename());
   await download.saveAs(saved);
-  const graded = spawnSync(schism, ["lesson", "grade", folder, "--format", "json"], { encoding: "utf8" });
+  const graded = spawnSync(classroomBinary, ["lesson", "grade", dir, "--format", "json"], { encoding: "utf8" });
   const [grade] = graded.stdout.trim().split("\n").map((line) => JSON.parse(line));
   assert.deepEqual([grade.state, grade.student, grade.score, grade.of], ["ok", "ada", 3, 3], graded.stdout + graded.stderr);
-  // The command writes the same file for the same answer.
-  const own = fs.mkdtempSync(path.join(scratch, "own-"));
-  spawnSync(schism, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", own]);
-  assert.equal(fs.readFileSync(path.join(own, "ada-retry-storm.json"), "utf8"), fs.readFileSync(saved, "utf8"));
+  // The command writes an identical file for the same answer.
+  const cliDir = fs.mkdtempSync(path.join(scratch, "own-"));
+  spawnSync(classroomBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);
+  assert.equal(fs.readFileSync(path.join(cliDir, "ada-retry-storm.json"), "utf8"), fs.readFileSync(saved, "utf8"));
   assert.deepEqual(errors, []);
-  const foreign = (url) => !url.startsWith(started.addressOf(engine)) && !url.startsWith("blob:") && !url.startsWith("data:");
+  const foreign = (url) => !url.startsWith(fixture.addressOf(engine)) && !url.startsWith("blob:") && !url.startsWith("data:");
   assert.deepEqual(requests.filter(foreign), []);
   await context.close();
 });
 
-testWith("native", "a whole lesson by the keyboard, 390 wide", async (engine) => {
+testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel screen", async (engine) => {
   const { page, context, errors } = await open(engine, "#lesson=retry-storm", { viewport: { width: 390, height: 844 } });
   const focused = () => page.evaluate(() => { const { tagName, type, name } = document.activeElement; return [tagName, type, name].join(" "); });
-  const tabTo = async (wantedOne) => {
+  const tabTo = async (prefix) => {
     for (let press = 0; press < 60; press += 1) {
       await page.keyboard.press("Tab");
-      if ((await focused()).startsWith(wantedOne)) return;
+      if ((await focused()).startsWith(prefix)) return;
     }
-    assert.fail(`the keyboard does not reach ${wantedOne}`);
+    assert.fail(`the keyboard does not reach ${prefix}`);
   };
   await tabTo("INPUT range");
   await page.keyboard.press("Home");
   assert.equal(await page.getByRole("spinbutton").inputValue(), "0");
   assert.equal(await page.getByRole("slider").getAttribute("aria-valuetext"), "0 %");
   const chosen = () => page.evaluate(() => document.activeElement.closest("label").textContent);
-  for (const [question, right] of [["question-1", "A retry budget"], ["question-2", "After random pauses"]]) {
+  for (const [question, right] of [["question-1", "A retry budget"], ["question-2", "After random delays"]]) {
     await tabTo(`INPUT radio ${question}`);
     for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1) await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Space");
@@ -100,16 +100,16 @@ testWith("native", "a whole lesson by the keyboard, 390 wide", async (engine) =>
   await tabTo("BUTTON submit");
   await page.keyboard.press("Enter");
   await page.locator("#outcome:not([hidden])").waitFor({ timeout: 120_000 });
-  assert.equal(await page.evaluate(() => document.activeElement.id), "outcome", "the result is where the keyboard goes on");
-  assert.match(await page.locator("#outcome").innerText(), /3 of 3 right/);
-  assert.equal(await page.locator("#handin").count(), 0, "an answer without a name is not handed in");
-  const wide = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
-  assert.equal(wide, 0, "nothing sticks out");
+  assert.equal(await page.evaluate(() => document.activeElement.id), "outcome", "the results receive the focus");
+  assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
+  assert.equal(await page.locator("#handin").count(), 0, "there is no answer file without a student ID");
+  const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+  assert.equal(overflow, 0, "no horizontal overflow");
   assert.deepEqual(errors, []);
   await context.close();
 });
 
-testWith("native", "a case is solved step by step, by the keyboard too, and a link is a case as far as it is solved", async (engine) => {
+testWithEngine("native", "a case can be solved step by step, and the URL preserves the progress", async (engine) => {
   const { page, context, errors } = await open(engine, "#case=service-is-slow", { viewport: { width: 390, height: 844 } });
   const clock = () => page.locator(".clock").textContent();
   const focused = () => page.evaluate(() => document.activeElement.id);
@@ -118,64 +118,64 @@ testWith("native", "a case is solved step by step, by the keyboard too, and a li
     await page.waitForFunction((id) => document.activeElement.id === id, id, { timeout: 60_000 });
   };
   assert.equal(await clock(), "30 of 30 minutes left.");
-  assert.equal(await page.locator("#cure, .moral, .requests").count(), 0, "nothing is given away");
-  assert.equal(await page.locator("#cause button").count(), 0, "no cause is named before anything was asked");
+  assert.equal(await page.locator("#fix, .moral, .requests").count(), 0, "the solution is hidden");
+  assert.equal(await page.locator("#cause button").count(), 0, "the cause cannot be chosen before requesting evidence");
   await after("finds-2", () => page.getByRole("button", { name: /line|before it is sent/ }).click());
-  assert.match(await page.locator("#finds-2").textContent(), /^\d+(\.\d+)? m?s, in the line for a connection/);
+  assert.match(await page.locator("#finds-2").textContent(), /^\d+(\.\d+)? m?s, in the queue for a pooled connection/);
   await after("finds-6", async () => {
-    await page.getByRole("button", { name: /Follow single requests/ }).focus();
+    await page.getByRole("button", { name: /Trace individual requests/ }).focus();
     await page.keyboard.press("Enter");
   });
   assert.equal(await clock(), "10 of 30 minutes left.");
   await page.getByRole("button", { name: "Slowest" }).click();
-  assert.match(await page.locator(".life").innerText(), /waits for a connection of the pool/);
+  assert.match(await page.locator(".life").innerText(), /waits for a pooled connection/);
   await after("finds-1", () => page.getByRole("button", { name: /long does the database/ }).click());
-  assert.ok(await page.getByRole("button", { name: /the audit records/ }).isDisabled(), "there is no time for everything");
+  assert.ok(await page.getByRole("button", { name: /write audit records/ }).isDisabled(), "an inquiry over the time budget is disabled");
   await page.click("#cause button");
   assert.equal(await page.locator("#cause .note").textContent(), "Choose one first.");
   await page.getByLabel(/One kind of call has become slow/).check();
   await after("cause", () => page.click("#cause button"));
-  assert.match(await page.locator("#cause").innerText(), /You said [abc]: right/);
-  await page.getByLabel(/Order more servers/).check();
-  await after("cure", () => page.click("#cure button"));
-  assert.match(await page.locator("#cure").innerText(), /You said [a-d]: wrong\. It is [a-d]\..*Not good enough/s);
+  assert.match(await page.locator("#cause").innerText(), /You chose [abc]: correct/);
+  await page.getByLabel(/Add servers and enlarge/).check();
+  await after("fix", () => page.click("#fix button"));
+  assert.match(await page.locator("#fix").innerText(), /You chose [a-d]: incorrect\. The answer is [a-d]\..*Not good enough/s);
   await page.goBack();
-  await page.locator("form#cure").waitFor();
+  await page.locator("form#fix").waitFor();
   const link = page.url();
   assert.match(link, /#case=service-is-slow&asked=2,6,1&cause=[abc]$/);
   await page.reload();
-  await page.locator("form#cure").waitFor({ timeout: 60_000 });
-  await page.getByLabel(/connections of their own/).check();
-  await after("cure", () => page.click("#cure button"));
-  assert.match(await page.locator("#cure").innerText(), /100\.0 %\. Good\./);
-  assert.equal(await focused(), "cure");
-  const wide = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
-  assert.equal(wide, 0, "nothing sticks out");
+  await page.locator("form#fix").waitFor({ timeout: 60_000 });
+  await page.getByLabel(/separate connections/).check();
+  await after("fix", () => page.click("#fix button"));
+  assert.match(await page.locator("#fix").innerText(), /100\.0 %\. Good\./);
+  assert.equal(await focused(), "fix");
+  const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+  assert.equal(overflow, 0, "no horizontal overflow");
   assert.deepEqual(errors, []);
   await context.close();
 });
 
-testWith("wasm", "the lesson about a cut shows it as a film, once it is answered", async (engine) => {
+testWithEngine("wasm", "the split-brain lesson shows an animation once it is answered", async (engine) => {
   const { page, context, errors } = await open(engine, "#lesson=split-brain");
-  assert.match(await page.locator("main").innerText(), /a standby in the west has\s+a copy/);
+  assert.match(await page.locator("main").innerText(), /standby\s+in\s+the\s+west\s+keeps/);
   assert.equal(await page.locator("#film").count(), 0);
-  for (const [at, figure] of ["0", "100"].entries()) await page.getByRole("spinbutton").nth(at).fill(figure);
-  await page.getByLabel(/two in the west and one in the third place/).check();
+  for (const [at, value] of ["0", "100"].entries()) await page.getByRole("spinbutton").nth(at).fill(value);
+  await page.getByLabel(/two in the west and one in the third site/).check();
   await reveal(page);
-  assert.match(await page.locator("#outcome").innerText(), /3 of 3 right/);
+  assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
   const caption = page.locator('#film .ring[data-system="dual-primary"] .caption');
   await caption.waitFor({ timeout: 60_000 });
-  assert.equal(await caption.textContent(), "One server sells. A standby has a copy.");
+  assert.equal(await caption.textContent(), "The primary sells. A standby has a replica.");
   await page.locator("#film").getByRole("button", { name: "Play", exact: true }).click();
   await caption.getByText("Finn wants seat 14B.").waitFor();
-  assert.deepEqual(await violations(page, "#film"), []);
+  assert.deepEqual(await accessibilityViolations(page, "#film"), []);
   assert.deepEqual(errors, []);
   await context.close();
 });
 
-testWith("native", "the list leads to every lesson, and back to the playground", async (engine) => {
+testWithEngine("native", "the lesson list links to every lesson and to the playground", async (engine) => {
   const { page, context, errors } = await open(engine, "#lessons");
-  const listed = spawnSync(schism, ["lesson", "list", "--format", "json"], { encoding: "utf8" }).stdout.trim().split("\n");
+  const listed = spawnSync(classroomBinary, ["lesson", "list", "--format", "json"], { encoding: "utf8" }).stdout.trim().split("\n");
   const titles = listed.map((line) => JSON.parse(line)).filter(({ kind }) => kind === "lesson").map(({ title }) => title);
   assert.deepEqual(await page.locator("ol.lessons a").allTextContents(), titles);
   const cases = listed.map((line) => JSON.parse(line)).filter(({ kind }) => kind === "case").map(({ title }) => title);
@@ -185,41 +185,41 @@ testWith("native", "the list leads to every lesson, and back to the playground",
   await page.locator("form.predict").waitFor({ timeout: 60_000 });
   assert.equal(await page.locator("main h2").textContent(), titles.at(-1));
   await page.getByRole("link", { name: "Playground" }).click();
-  await until(page, () => document.querySelector("#scenario")?.options.length > 0 && document.documentElement.dataset.ready === "true");
+  await waitUntil(page, () => document.querySelector("#scenario")?.options.length > 0 && document.documentElement.dataset.ready === "true");
   await page.getByRole("link", { name: "Lessons" }).click();
   await page.locator("ol.lessons").waitFor();
   assert.deepEqual(errors, []);
   await context.close();
 });
 
-test("an ID has runs of its own, and one that cannot name a file is refused", async () => {
+test("a student ID selects individual runs, and an ID that is not a valid file name is rejected", async () => {
   const { page, context } = await open("native", "#lesson=latency-not-bandwidth");
   const evidence = () => page.locator(".chart").first().innerText();
   const before = await evidence();
   await page.fill("#student", "s1234");
-  await page.getByRole("button", { name: "Use it" }).click();
-  await page.getByText("These runs are yours").waitFor();
+  await page.getByRole("button", { name: "Use this ID" }).click();
+  await page.getByText("These runs are specific to your ID").waitFor();
   assert.notEqual(await evidence(), before);
   await page.fill("#student", "../x");
   await page.keyboard.press("Enter");
-  await page.getByText(/an ID is up to 64/).waitFor();
+  await page.getByText(/expected 1 to 64/).waitFor();
   await context.close();
 });
 
-test("runs can be stopped, and run again", async () => {
+test("a lesson's runs can be stopped and restarted", async () => {
   const { page, context } = await open("wasm", "#lesson=retry-storm");
-  for (const one of await page.locator("form.predict fieldset").all()) {
-    if (await one.getByRole("radio").count()) await one.getByRole("radio").first().check();
-    else await one.getByRole("spinbutton").fill("50");
+  for (const item of await page.locator("form.predict fieldset").all()) {
+    if (await item.getByRole("radio").count()) await item.getByRole("radio").first().check();
+    else await item.getByRole("spinbutton").fill("50");
   }
-  await page.click(predict);
+  await page.click(SUBMIT_BUTTON);
   await page.getByRole("button", { name: "Stop" }).click();
   await page.getByText("Stopped.").waitFor();
   await reveal(page);
   await context.close();
 });
 
-test("an answer to what is no longer shown changes nothing", async () => {
+test("a response for a previous page is ignored", async () => {
   const { page, context, errors } = await open("native", "#lesson=retry-storm");
   await page.evaluate(() => { location.hash = "#lesson=dns-outage"; location.hash = "#lessons"; });
   await page.locator("ol.lessons").waitFor();
@@ -229,11 +229,11 @@ test("an answer to what is no longer shown changes nothing", async () => {
   await context.close();
 });
 
-test("no WCAG AA violation, light and dark, wide and narrow, before and after", async () => {
+test("lessons meet WCAG AA in both themes and at both widths, before and after answering", async () => {
   const check = async (page, where) => {
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
-      assert.deepEqual(await violations(page), [], `${where}, ${colorScheme}`);
+      assert.deepEqual(await accessibilityViolations(page), [], `${where}, ${colorScheme}`);
     }
   };
   for (const width of [1280, 390]) {
@@ -241,15 +241,15 @@ test("no WCAG AA violation, light and dark, wide and narrow, before and after", 
     for (const lesson of ["retry-storm", "latency-not-bandwidth"]) {
       const { page, context } = await open("native", `#lesson=${lesson}&student=ada`, options);
       await check(page, `${lesson} before, ${width}`);
-      for (const one of await page.locator("form.predict fieldset").all()) {
-        if (await one.getByRole("radio").count()) await one.getByRole("radio").first().check();
-        else await one.getByRole("spinbutton").fill("50");
+      for (const item of await page.locator("form.predict fieldset").all()) {
+        if (await item.getByRole("radio").count()) await item.getByRole("radio").first().check();
+        else await item.getByRole("spinbutton").fill("50");
       }
       await reveal(page);
-      await page.evaluate(() => document.querySelectorAll("details").forEach((one) => (one.open = true)));
+      await page.evaluate(() => document.querySelectorAll("details").forEach((item) => (item.open = true)));
       await check(page, `${lesson} after, ${width}`);
-      const wide = await page.evaluate(() => document.documentElement.scrollWidth > document.documentElement.clientWidth);
-      assert.ok(!wide, `nothing sticks out at ${width}`);
+      const overflow = await page.evaluate(() => document.documentElement.scrollWidth > document.documentElement.clientWidth);
+      assert.ok(!overflow, `no horizontal overflow at ${width}`);
       await context.close();
     }
     const { page, context } = await open("native", "#lessons", options);

@@ -1,24 +1,25 @@
-// The pages that `tests/page/run` had written, and the data in them.
+// Access to the pages that `tests/page/run` generates, and to their embedded data.
 import fs from "node:fs";
 import path from "node:path";
 import zlib from "node:zlib";
 
-/** Where the pages are. */
-export const folder = path.resolve(import.meta.dirname, "../../target/schism/page");
-/** Where the page's modules are. */
-export const sources = path.resolve(import.meta.dirname, "../../crates/viewer/page");
+/** The directory of the generated pages. */
+export const pagesDir = path.resolve(import.meta.dirname, "../../target/schism/page");
+/** The directory of the viewer's modules. */
+export const viewerSourceDir = path.resolve(import.meta.dirname, "../../crates/viewer/page");
 
-export const fileOf = (name) => path.join(folder, `${name}.html`);
+/** Returns the path of a generated page. */
+export const pagePath = (name) => path.join(pagesDir, `${name}.html`);
 
-/** What is embedded in a page. */
-export function dataOf(name) {
-  const html = fs.readFileSync(fileOf(name), "utf8");
+/** Returns the data embedded in a generated page. */
+export function readPageData(name) {
+  const html = fs.readFileSync(pagePath(name), "utf8");
   const packed = /<script type="text\/plain" id="data">([^<]*)</.exec(html)[1];
   return JSON.parse(zlib.inflateSync(Buffer.from(packed, "base64")).toString());
 }
 
-/** The lines of JSON that the command printed beside a page. */
-export function linesOf(name) {
-  const text = fs.readFileSync(path.join(folder, `${name}.jsonl`), "utf8");
+/** Returns the JSON lines that the command printed when it generated a page. */
+export function readJsonLines(name) {
+  const text = fs.readFileSync(path.join(pagesDir, `${name}.jsonl`), "utf8");
   return text.trim().split("\n").map((line) => JSON.parse(line));
 }

@@ -1,7 +1,7 @@
-//! Cycles between files: `a` imports `b`, which imports `a`.
+//! Detects import cycles between files.
 //!
-//! A folder and its `mod.rs` count as one: imports between a file and the `mod.rs` above it are no imports between two
-//! files. A name that the `mod.rs` only re-exports counts for the file that defines it.
+//! Imports between a file and a `mod.rs` above it are ignored. A name that a `mod.rs` only re-exports is attributed to
+//! the file that defines it.
 
 use super::imports::{internal, module, paths};
 use super::{Tree, is_within, sources};
@@ -12,15 +12,15 @@ use std::collections::BTreeMap;
 /// The file of each module.
 type Files<'a> = BTreeMap<String, &'a str>;
 
-/// The paths that each file names.
+/// The paths that each file refers to.
 type Paths<'a> = BTreeMap<&'a str, Vec<Vec<String>>>;
 
-/// Whether a file stands for its folder.
-fn is_head(file: &str) -> bool {
+/// Returns `true` if the file is the root module of its directory.
+fn is_module_root(file: &str) -> bool {
     file.ends_with("/mod.rs") || file.ends_with("/lib.rs")
 }
 
-/// The file that a path inside the crate leads to.
+/// Returns the file that defines a crate-internal path.
 fn file_of<'a>(files: &Files<'a>, path: &str) -> Option<&'a str> {
     let mut prefix = path;
     loop {
@@ -31,16 +31,16 @@ fn file_of<'a>(files: &Files<'a>, path: &str) -> Option<&'a str> {
     }
 }
 
-/// The file that defines a name which a `mod.rs` only re-exports.
-fn reexported<'a>(named: &Paths, files: &Files<'a>, folder: &str, name: &str) -> Option<&'a str> {
-    let stands = |path: &Vec<String>| {
+/// Returns the file that defines a name re-exported by a `mod.rs`.
+fn reexported<'a>(named: &Paths, files: &Files<'a>, dir: &str, name: &str) -> Option<&'a str> {
+    let defining_file = |path: &Vec<String>| {
         let is_name = path.len() > 1 && path.last().is_some_and(|last| last == name);
-        is_name.then(|| internal(folder, path)).flatten().and_then(|path| file_of(files, &path))
+        is_name.then(|| internal(dir, path)).flatten().and_then(|path| file_of(files, &path))
     };
-    named[folder].iter().filter_map(stands).find(|file| *file != folder)
+    named[dir].iter().filter_map(defining_file).find(|file| *file != dir)
 }
 
-/// The cycles, each as its files.
+/// Returns one message per cycle, listing its files.
 pub(crate) fn cycles(tree: &Tree) -> Vec<String> {
     let files: Files = sources(tree).map(|(file, _)| (module(file), file.as_str())).collect();
     let named: Paths = sources(tree).map(|(file, code)| (file.as_str(), paths(code))).collect();
@@ -50,11 +50,11 @@ pub(crate) fn cycles(tree: &Tree) -> Vec<String> {
             let Some(path) = internal(file, path) else { continue };
             let Some(mut target) = file_of(&files, &path) else { continue };
             let name = path.rsplit('/').next().unwrap_or_default();
-            if is_head(target) {
+            if is_module_root(target) {
                 target = reexported(&named, &files, target, name).unwrap_or(target);
             }
             let (own, other) = (module(file), module(target));
-            let is_parent = |folder: &str, above: &str, below: &str| is_head(folder) && is_within(below, above);
+            let is_parent = |dir: &str, above: &str, below: &str| is_module_root(dir) && is_within(below, above);
             if !is_parent(target, &other, &own) && !is_parent(file, &own, &other) {
                 graph.add_edge(file, target, ());
             }

@@ -1,8 +1,8 @@
-//! What a file's code names, and where in the crate that is.
+//! Extracts the paths that a source file refers to and resolves them to modules.
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// The module path of a source file: `src/run/mod.rs` is `run`, `src/run/plan.rs` is `run/plan`,
+/// Returns the module path of a source file: `src/run/mod.rs` is `run`, `src/run/plan.rs` is `run/plan`, and
 /// `crates/nodes/src/child.rs` is `nodes/child`.
 pub(crate) fn module(file: &str) -> String {
     let path = file.trim_start_matches("crates/").trim_start_matches("src/").replacen("/src/", "/", 1);
@@ -10,7 +10,7 @@ pub(crate) fn module(file: &str) -> String {
     path.trim_end_matches("/mod").trim_end_matches("/lib").to_string()
 }
 
-/// The crate that a file belongs to, or that a path begins with: the module path of its root; "" is the package at the top.
+/// Returns the module path of the crate that the first path segment refers to. The top-level package is `""`.
 fn root<'a>(file: &'a str, first: &'a str) -> Option<&'a str> {
     match first {
         "crate" => Some(file.strip_prefix("crates/").and_then(|rest| rest.split('/').next()).unwrap_or("")),
@@ -19,9 +19,10 @@ fn root<'a>(file: &'a str, first: &'a str) -> Option<&'a str> {
     }
 }
 
-/// Every path that code names, expanded (`a::{b, c::d}` is two), without what `#[cfg(test)]` guards.
+/// Returns every path in `code`, with groups expanded (`a::{b, c::d}` is two paths). Items under `#[cfg(test)]` are
+/// skipped.
 pub(crate) fn paths(code: &str) -> Vec<Vec<String>> {
-    let tokens: TokenStream = code.parse().expect("source files are Rust");
+    let tokens: TokenStream = code.parse().expect("source files should be valid Rust");
     let mut paths = Vec::new();
     collect(&tokens.into_iter().collect::<Vec<_>>(), &[], &mut paths);
     paths
@@ -31,12 +32,12 @@ fn is_punct(token: Option<&TokenTree>, wanted: char) -> bool {
     matches!(token, Some(TokenTree::Punct(punct)) if punct.as_char() == wanted)
 }
 
-/// Adds the paths in `tokens`; `prefix` is the path before a group in a `use`.
+/// Collects the paths in `tokens`. `prefix` is the path before a `use` group.
 fn collect(tokens: &[TokenTree], prefix: &[String], paths: &mut Vec<Vec<String>>) {
     let mut at = 0;
     while at < tokens.len() {
         match &tokens[at] {
-            TokenTree::Punct(punct) if punct.as_char() == '#' && guards_tests(tokens.get(at + 1)) => {
+            TokenTree::Punct(punct) if punct.as_char() == '#' && is_cfg_test(tokens.get(at + 1)) => {
                 at += 2;
                 while at < tokens.len() && !ends_item(&tokens[at]) {
                     at += 1;
@@ -68,7 +69,7 @@ fn collect(tokens: &[TokenTree], prefix: &[String], paths: &mut Vec<Vec<String>>
     }
 }
 
-fn guards_tests(token: Option<&TokenTree>) -> bool {
+fn is_cfg_test(token: Option<&TokenTree>) -> bool {
     matches!(token, Some(TokenTree::Group(group)) if group.stream().to_string().replace(' ', "") == "cfg(test)")
 }
 
@@ -80,7 +81,8 @@ fn ends_item(token: &TokenTree) -> bool {
     }
 }
 
-/// The module path that a path leads to, if it is in this repository: `fault/model/Target`, `nodes/child/Child`.
+/// Resolves a path within this repository to a module path such as `fault/model/Target`. Returns `None` for external
+/// paths.
 pub(crate) fn internal(file: &str, path: &[String]) -> Option<String> {
     let own = module(file);
     let mut base: Vec<&str> = own.split('/').collect();

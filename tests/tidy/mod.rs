@@ -1,7 +1,4 @@
-//! Checks the code against `docs/ARCHITECTURE.md`: layers, forbidden dependencies, import cycles, unreachable files, and paths
-//! in the documentation. Other lints are clippy's (`clippy.toml`).
-//!
-//! Each check takes a tree of files, so that the tests below can give it a violation.
+//! Each check takes a file tree, so that the tests below can feed it violations.
 
 mod cycles;
 mod imports;
@@ -11,19 +8,20 @@ use imports::{internal, module, paths};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// The text files of a repository, by path with forward slashes.
+/// The text files of a repository, keyed by path with forward slashes.
 type Tree = BTreeMap<String, String>;
 
-/// What the architecture states, as far as a machine can hold code to it.
-struct Rules {
-    /// From the top; each layer's entries are groups of folders that see each other.
+/// The machine-checkable rules of the architecture document.
+struct ArchitectureRules {
+    /// The layers from top to bottom. Each layer holds groups of directories that may import each other.
     layers: Vec<Vec<Vec<String>>>,
-    /// (folders, whether they are the only ones that may, names).
+    /// Restrictions as `(directories, only, names)`. If `only` is set, only these directories may use the names;
+    /// otherwise they must not.
     forbidden: Vec<(Vec<String>, bool, Vec<String>)>,
     toplevel: BTreeSet<String>,
 }
 
-fn fenced<'a>(doc: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
+fn fenced_block_lines<'a>(doc: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
     let start = format!("```{name}");
     doc.lines().skip_while(move |line| *line != start).skip(1).take_while(|line| *line != "```")
 }
@@ -32,31 +30,34 @@ fn words(text: &str) -> Vec<String> {
     text.split_whitespace().map(String::from).collect()
 }
 
-impl Rules {
-    fn read(doc: &str) -> Rules {
+impl ArchitectureRules {
+    fn parse(doc: &str) -> ArchitectureRules {
         let group = |entry: &str| entry.split('+').map(String::from).collect();
-        let absence = |line: &str| {
-            let (folders, names) = line.split_once(": ").unwrap_or_else(|| panic!("`folder: names` in `{line}`"));
-            match folders.strip_prefix("only ") {
-                Some(folders) => (words(folders), true, words(names)),
-                None => (words(folders), false, words(names)),
+        let restriction = |line: &str| {
+            let (dirs, names) =
+                line.split_once(": ").unwrap_or_else(|| panic!("expected `directory: names`, found `{line}`"));
+            match dirs.strip_prefix("only ") {
+                Some(dirs) => (words(dirs), true, words(names)),
+                None => (words(dirs), false, words(names)),
             }
         };
-        Rules {
-            layers: fenced(doc, "layers").map(|line| line.split_whitespace().map(group).collect()).collect(),
-            forbidden: fenced(doc, "forbidden").map(absence).collect(),
-            toplevel: fenced(doc, "toplevel").flat_map(words).collect(),
+        ArchitectureRules {
+            layers: fenced_block_lines(doc, "layers")
+                .map(|line| line.split_whitespace().map(group).collect())
+                .collect(),
+            forbidden: fenced_block_lines(doc, "forbidden").map(restriction).collect(),
+            toplevel: fenced_block_lines(doc, "toplevel").flat_map(words).collect(),
         }
     }
 
-    /// Layer and group of a module path such as `fault/generate`: those of its longest listed prefix.
-    fn place(&self, module: &str) -> Option<(usize, usize)> {
+    /// Returns the layer and group of the longest listed prefix of a module path such as `fault/generate`.
+    fn layer_of(&self, module: &str) -> Option<(usize, usize)> {
         let mut best: Option<(usize, usize, usize)> = None;
         for (layer, groups) in self.layers.iter().enumerate() {
-            for (group, folders) in groups.iter().enumerate() {
-                for folder in folders.iter().filter(|folder| is_within(module, folder)) {
-                    if best.is_none_or(|(length, ..)| folder.len() > length) {
-                        best = Some((folder.len(), layer, group));
+            for (group, dirs) in groups.iter().enumerate() {
+                for dir in dirs.iter().filter(|dir| is_within(module, dir)) {
+                    if best.is_none_or(|(length, ..)| dir.len() > length) {
+                        best = Some((dir.len(), layer, group));
                     }
                 }
             }
@@ -65,16 +66,16 @@ impl Rules {
     }
 }
 
-fn is_within(module: &str, folder: &str) -> bool {
-    module.strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+fn is_within(module: &str, dir: &str) -> bool {
+    module.strip_prefix(dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Whether a file holds tests only.
+/// Returns `true` if the file contains only tests.
 fn is_test(file: &str) -> bool {
     file.ends_with("/tests.rs") || file.contains("/tests/")
 }
 
-/// Whether a file is part of a crate of the workspace.
+/// Returns `true` if the file belongs to a workspace crate.
 fn is_source(file: &str) -> bool {
     file.starts_with("src/") || file.strip_prefix("crates/").is_some_and(|rest| rest.split('/').nth(1) == Some("src"))
 }
@@ -83,37 +84,37 @@ fn sources(tree: &Tree) -> impl Iterator<Item = (&String, &String)> {
     tree.iter().filter(|(file, _)| is_source(file) && file.ends_with(".rs") && !is_test(file))
 }
 
-/// Imports that go up, or sideways.
-fn wrong_imports(tree: &Tree, rules: &Rules) -> Vec<String> {
-    let mut wrong = Vec::new();
+/// Reports imports from a higher layer or from another group of the same layer.
+fn layer_violations(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
+    let mut errors = Vec::new();
     for (file, code) in sources(tree).filter(|(file, _)| *file != "src/lib.rs" && !file.ends_with("src/main.rs")) {
-        let Some(own) = rules.place(&module(file)) else {
-            // A crate's root that only lists its modules.
+        let Some(own) = rules.layer_of(&module(file)) else {
+            // Skip a crate root that only lists its modules.
             if file.ends_with("/lib.rs") {
                 continue;
             }
-            wrong.push(format!("{file} has no layer in docs/ARCHITECTURE.md"));
+            errors.push(format!("{file} has no layer in docs/ARCHITECTURE.md"));
             continue;
         };
         for path in paths(code) {
             let Some(target) = internal(file, &path) else { continue };
-            let stated = path[0] == "crate" || path[0] == "super" || path[0].starts_with("schism");
-            match rules.place(&target) {
-                Some(there) if there == own || there.0 > own.0 => {}
-                Some(_) => wrong.push(format!("{file} imports {target}, which is not below it")),
-                None if stated && target.contains('/') => {
-                    wrong.push(format!("{file} imports {target}, which has no layer"))
+            let is_explicit = path[0] == "crate" || path[0] == "super" || path[0].starts_with("schism");
+            match rules.layer_of(&target) {
+                Some(other) if other == own || other.0 > own.0 => {}
+                Some(_) => errors.push(format!("{file} imports {target}, which is not below it")),
+                None if is_explicit && target.contains('/') => {
+                    errors.push(format!("{file} imports {target}, which has no layer"))
                 }
                 None => {}
             }
         }
     }
-    wrong
+    errors
 }
 
-/// Names that a folder must not use.
-fn wrong_names(tree: &Tree, rules: &Rules) -> Vec<String> {
-    let mut wrong = Vec::new();
+/// Reports uses of names that are forbidden in a directory.
+fn forbidden_names(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
+    let mut errors = Vec::new();
     for (file, code) in sources(tree) {
         let own = module(file);
         let named: BTreeSet<String> = paths(code)
@@ -125,24 +126,24 @@ fn wrong_names(tree: &Tree, rules: &Rules) -> Vec<String> {
             })
             .flatten()
             .collect();
-        for (folders, only, names) in &rules.forbidden {
-            if folders.iter().any(|folder| is_within(&own, folder)) == *only {
+        for (dirs, only, names) in &rules.forbidden {
+            if dirs.iter().any(|dir| is_within(&own, dir)) == *only {
                 continue;
             }
             for name in names {
                 if let Some(found) =
                     named.iter().find(|path| is_within(&path.replace("::", "/"), &name.replace("::", "/")))
                 {
-                    wrong.push(format!("{file} names {found}"));
+                    errors.push(format!("{file} uses the forbidden name {found}"));
                 }
             }
         }
     }
-    wrong
+    errors
 }
 
-/// Source files that no `mod` line reaches, so that the compiler never sees them.
-fn dead_files(tree: &Tree) -> Vec<String> {
+/// Reports source files that no `mod` item declares, and that are therefore never compiled.
+fn undeclared_files(tree: &Tree) -> Vec<String> {
     let declares = |parent: &str, name: &str| {
         let code = tree.get(parent)?;
         let line = |line: &str| {
@@ -158,16 +159,12 @@ fn dead_files(tree: &Tree) -> Vec<String> {
     };
     let dead = |file: &&String| {
         let own = file.trim_end_matches(".rs").trim_end_matches("/mod");
-        let (folder, name) = own.rsplit_once('/').unwrap_or(("", own));
-        let parents = [
-            format!("{folder}/mod.rs"),
-            format!("{folder}.rs"),
-            format!("{folder}/lib.rs"),
-            format!("{folder}/main.rs"),
-        ];
+        let (dir, name) = own.rsplit_once('/').unwrap_or(("", own));
+        let parents = [format!("{dir}/mod.rs"), format!("{dir}.rs"), format!("{dir}/lib.rs"), format!("{dir}/main.rs")];
         !parents.iter().any(|parent| declares(parent, name).is_some())
     };
-    let roots = ["/lib.rs", "/main.rs", "src/lab/engine.rs", "tests/split_brain.rs", "/build.rs", "/benches/check.rs"];
+    let roots =
+        ["/lib.rs", "/main.rs", "src/playground/engine.rs", "tests/split_brain.rs", "/build.rs", "/benches/check.rs"];
     tree.keys()
         .filter(|file| file.ends_with(".rs") && ["src/", "tests/", "crates/"].iter().any(|top| file.starts_with(top)))
         .filter(|file| !roots.iter().any(|root| file.ends_with(root)))
@@ -176,22 +173,22 @@ fn dead_files(tree: &Tree) -> Vec<String> {
         .collect()
 }
 
-/// Paths that the docs name and that do not exist.
-fn missing_paths(tree: &Tree, rules: &Rules) -> Vec<String> {
+/// Reports paths in the documentation that do not exist.
+fn missing_paths(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
     let exists = |path: &str| tree.keys().any(|file| is_within(file, path.trim_end_matches('/')));
     let mut missing = Vec::new();
     for (doc, text) in tree.iter().filter(|(file, _)| file.ends_with(".md")) {
-        let folder = doc.rsplit_once('/').map_or("", |(folder, _)| folder);
+        let dir = doc.rsplit_once('/').map_or("", |(dir, _)| dir);
         for link in text.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(link, _)| link) {
             let mut target = link.split('#').next().unwrap_or("");
-            let mut folder = folder;
+            let mut dir = dir;
             while let Some(above) = target.strip_prefix("../") {
                 target = above;
-                folder = folder.rsplit_once('/').map_or("", |(parent, _)| parent);
+                dir = dir.rsplit_once('/').map_or("", |(parent, _)| parent);
             }
-            let path = if folder.is_empty() { target.to_string() } else { format!("{folder}/{target}") };
+            let path = if dir.is_empty() { target.to_string() } else { format!("{dir}/{target}") };
             if !target.is_empty() && !target.contains("://") && !exists(&path) {
-                missing.push(format!("{doc} links to {link}"));
+                missing.push(format!("{doc} has a broken link to {link}"));
             }
         }
         for word in
@@ -199,21 +196,21 @@ fn missing_paths(tree: &Tree, rules: &Rules) -> Vec<String> {
         {
             let top = word.split('/').next().unwrap_or("");
             if rules.toplevel.contains(top) && top != "target" && !exists(word) {
-                missing.push(format!("{doc} names {word}"));
+                missing.push(format!("{doc} mentions {word}, which does not exist"));
             }
         }
     }
     missing
 }
 
-fn stray_files(names: impl Iterator<Item = String>, rules: &Rules) -> Vec<String> {
+fn stray_files(names: impl Iterator<Item = String>, rules: &ArchitectureRules) -> Vec<String> {
     names.filter(|name| !rules.toplevel.contains(name)).map(|name| format!("{name} is not in the code map")).collect()
 }
 
-/// The repository's text files, and the names at its top level.
+/// Returns the repository's text files and its top-level names.
 fn repository() -> (Tree, Vec<String>) {
-    fn walk(folder: &Path, root: &Path, tree: &mut Tree) {
-        for entry in std::fs::read_dir(folder).unwrap().map(Result::unwrap) {
+    fn walk(dir: &Path, root: &Path, tree: &mut Tree) {
+        for entry in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
             let path = entry.path();
             if path.is_dir() {
                 if ![".git", "target", "node_modules"].contains(&entry.file_name().to_str().unwrap()) {
@@ -232,36 +229,36 @@ fn repository() -> (Tree, Vec<String>) {
     (tree, top)
 }
 
-fn rules(tree: &Tree) -> Rules {
-    Rules::read(&tree["docs/ARCHITECTURE.md"])
+fn rules(tree: &Tree) -> ArchitectureRules {
+    ArchitectureRules::parse(&tree["docs/ARCHITECTURE.md"])
 }
 
 #[test]
-fn the_repository_is_as_the_architecture_says() {
+fn repository_follows_architecture() {
     let (tree, top) = repository();
     let rules = rules(&tree);
-    let mut wrong = wrong_imports(&tree, &rules);
-    wrong.extend(wrong_names(&tree, &rules));
-    wrong.extend(dead_files(&tree));
-    wrong.extend(cycles(&tree));
-    wrong.extend(missing_paths(&tree, &rules));
-    wrong.extend(stray_files(top.into_iter(), &rules));
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    let mut errors = layer_violations(&tree, &rules);
+    errors.extend(forbidden_names(&tree, &rules));
+    errors.extend(undeclared_files(&tree));
+    errors.extend(cycles(&tree));
+    errors.extend(missing_paths(&tree, &rules));
+    errors.extend(stray_files(top.into_iter(), &rules));
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
-/// What the checks make of one extra file.
-fn with(file: &str, code: &str) -> Vec<String> {
+/// Runs the import checks on a single file and returns the errors.
+fn check_file(file: &str, code: &str) -> Vec<String> {
     let rules = rules(&repository().0);
     let tree = Tree::from([(file.to_string(), code.to_string())]);
-    [wrong_imports(&tree, &rules), wrong_names(&tree, &rules)].concat()
+    [layer_violations(&tree, &rules), forbidden_names(&tree, &rules)].concat()
 }
 
 #[test]
-fn an_import_that_goes_up_or_sideways_is_found() {
+fn upward_and_sideways_imports_are_reported() {
     for (file, code) in [
         ("src/kv/store.rs", "use crate::scenario::Scenario;"),
-        ("src/report/json.rs", "fn f() { crate::harness::main() }"),
-        ("src/report/json.rs", "use crate::sweep::Pool;"),
+        ("src/report/json_lines.rs", "fn f() { crate::harness::main() }"),
+        ("src/report/json_lines.rs", "use crate::sweep::Pool;"),
         ("src/scenario/mod.rs", "use crate::{kv::Key, run::{Options, run}};"),
         ("crates/check/src/history/mod.rs", "use crate::linearizability::check;"),
         ("crates/sim/src/fault/model.rs", "use super::generate::nemesis;"),
@@ -269,27 +266,27 @@ fn an_import_that_goes_up_or_sideways_is_found() {
         ("crates/sim/src/host/mod.rs", "fn f() { assert!(crate::sim::world()) }"),
         ("src/attic/mod.rs", "fn f() {}"),
     ] {
-        assert!(!with(file, code).is_empty(), "{file}: {code}");
+        assert!(!check_file(file, code).is_empty(), "{file}: {code}");
     }
 }
 
 #[test]
-fn an_import_that_goes_down_or_stands_in_a_test_is_fine() {
+fn downward_and_test_only_imports_are_allowed() {
     for (file, code) in [
         ("src/clients/mod.rs", "use crate::{kv::Key, history::History};"),
-        ("crates/sim/src/fault/generate.rs", "use super::model::Fault;"),
+        ("crates/sim/src/fault/nemesis.rs", "use super::model::Fault;"),
         ("src/kv/store.rs", "#[cfg(test)]\nmod tests { use crate::run::run; }"),
         ("src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
         ("src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),
         ("src/systems/quorum/tests.rs", "use crate::run::run;"),
         ("crates/cli/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
     ] {
-        assert_eq!(with(file, code), Vec::<String>::new(), "{file}: {code}");
+        assert_eq!(check_file(file, code), Vec::<String>::new(), "{file}: {code}");
     }
 }
 
 #[test]
-fn a_name_that_must_be_absent_is_found() {
+fn forbidden_names_are_reported() {
     for (file, code) in [
         ("src/systems/mod.rs", "use crate::check::Violation;"),
         ("src/run/mod.rs", "use openraft::Vote;"),
@@ -300,13 +297,13 @@ fn a_name_that_must_be_absent_is_found() {
         ("crates/sim/src/sim/boot.rs", "use schism_trace::kv::Key;"),
         ("src/clients/client.rs", "fn f() { std::env::var(\"X\"); }"),
     ] {
-        assert!(!with(file, code).is_empty(), "{file}: {code}");
+        assert!(!check_file(file, code).is_empty(), "{file}: {code}");
     }
-    assert_eq!(with("src/systems/raft/mod.rs", "use openraft::Raft;"), Vec::<String>::new());
+    assert_eq!(check_file("src/systems/raft/mod.rs", "use openraft::Raft;"), Vec::<String>::new());
 }
 
 #[test]
-fn cycles_between_files_are_found() {
+fn import_cycles_are_reported() {
     let tree = |files: &[(&str, &str)]| files.iter().map(|(file, code)| (file.to_string(), code.to_string())).collect();
     let cycle: Tree = tree(&[
         ("src/a/mod.rs", "pub mod one; pub mod two; mod three; pub use three::Three;"),
@@ -319,22 +316,22 @@ fn cycles_between_files_are_found() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(["one", "two", "three"].iter().all(|name| found[0].contains(&format!("src/a/{name}.rs"))), "{found:?}");
     assert!(!found[0].contains("four"), "{found:?}");
-    let line: Tree = tree(&[
+    let acyclic: Tree = tree(&[
         ("src/a/mod.rs", "pub mod one; pub struct A; fn f() { one::g() }"),
         ("src/a/one.rs", "use super::A; use super::super::b::B;"),
         ("src/b.rs", "#[cfg(test)]\nmod tests { use crate::a::one::g; }"),
     ]);
-    assert_eq!(cycles(&line), Vec::<String>::new(), "a folder is its mod.rs, and tests may import anything");
+    assert_eq!(cycles(&acyclic), Vec::<String>::new(), "imports from a parent mod.rs and from tests should be ignored");
 }
 
 #[test]
-fn dead_files_stray_files_and_broken_paths_are_found() {
+fn undeclared_files_stray_files_and_broken_paths_are_reported() {
     let (mut tree, _) = repository();
     let rules = rules(&tree);
-    assert_eq!(dead_files(&tree), Vec::<String>::new());
+    assert_eq!(undeclared_files(&tree), Vec::<String>::new());
     tree.insert("src/kv/orphan.rs".into(), String::new());
     tree.insert("tests/orphan.rs".into(), String::new());
-    assert_eq!(dead_files(&tree).len(), 2);
+    assert_eq!(undeclared_files(&tree).len(), 2);
     let before = missing_paths(&tree, &rules).len();
     tree.insert("docs/extra.md".into(), "See `src/kv/nothing.rs`, [this](missing.md) and `src/kv/store.rs`.".into());
     assert_eq!(missing_paths(&tree, &rules).len(), before + 2);

@@ -1,129 +1,147 @@
-//! How fast the linearizability checker is: `cargo bench --bench check`.
+//! Benchmarks of the linearizability checker. Run with `cargo bench --bench check`.
 //!
-//! Names read `operations/clients/keys/unknown`. One thread; no orders are written down unless the name says so.
+//! Benchmark names encode `operations/clients/keys/unknown`. The checker uses one thread and does not record
+//! linearizations unless the name says so.
 
 use divan::Bencher;
-use schism_check::history::Columns;
-use schism_check::history::formats::{read, write_json};
-use schism_check::linearizability::generate::{Mix, Shape, generate};
-use schism_check::linearizability::{Options, check_columns};
+use schism_check::history::ColumnarHistory;
+use schism_check::history::formats::{parse_register_history, write_json};
+use schism_check::linearizability::generate::{GeneratorConfig, OperationMix, generate};
+use schism_check::linearizability::{CheckOptions, check_columns};
 
 fn main() {
     divan::main();
 }
 
-const BASE: Shape = Shape {
+const BASE: GeneratorConfig = GeneratorConfig {
     operations: 1_000_000,
     clients: 50,
     keys: 100,
     unknown_ppm: 0,
-    mix: Mix::ReadWrite,
+    mix: OperationMix::ReadWrite,
     values: None,
     stale: false,
 };
 
-fn judge(bencher: Bencher, shape: Shape, orders: bool, linearizable: bool) {
-    let columns: Columns = generate(shape, 1);
-    let options = Options { orders, ..Options::default() };
-    assert_eq!(check_columns(&columns, options).linearizable(), Some(linearizable));
+fn bench_check(bencher: Bencher, shape: GeneratorConfig, record_linearizations: bool, linearizable: bool) {
+    let columns: ColumnarHistory = generate(shape, 1);
+    let options = CheckOptions { record_linearizations, ..CheckOptions::default() };
+    assert_eq!(check_columns(&columns, options).is_linearizable(), Some(linearizable));
     bencher
         .counter(divan::counter::ItemsCount::new(columns.len()))
         .bench(|| check_columns(divan::black_box(&columns), options));
 }
 
-/// A million operations.
+/// Histories of one million operations.
 mod million {
     use super::*;
 
     #[divan::bench(sample_count = 10)]
     fn read_write_1m_50_100_0(bencher: Bencher) {
-        judge(bencher, BASE, false, true);
+        bench_check(bencher, BASE, false, true);
     }
 
     #[divan::bench(sample_count = 10)]
     fn read_write_1m_50_100_0_with_order(bencher: Bencher) {
-        judge(bencher, BASE, true, true);
+        bench_check(bencher, BASE, true, true);
     }
 
     #[divan::bench(sample_count = 10)]
     fn read_write_1m_50_100_5_stale(bencher: Bencher) {
-        judge(bencher, Shape { unknown_ppm: 50_000, stale: true, ..BASE }, false, false);
+        bench_check(bencher, GeneratorConfig { unknown_ppm: 50_000, stale: true, ..BASE }, false, false);
     }
 
     #[divan::bench(sample_count = 10)]
     fn read_write_1m_50_100_5_valid(bencher: Bencher) {
-        judge(bencher, Shape { unknown_ppm: 50_000, ..BASE }, false, true);
+        bench_check(bencher, GeneratorConfig { unknown_ppm: 50_000, ..BASE }, false, true);
     }
 
     #[divan::bench(sample_count = 10)]
     fn deletes_1m_100_1_5_valid(bencher: Bencher) {
-        let shape = Shape { clients: 100, keys: 1, unknown_ppm: 50_000, mix: Mix::Deletes, ..BASE };
-        judge(bencher, shape, false, true);
+        let shape = GeneratorConfig { clients: 100, keys: 1, unknown_ppm: 50_000, mix: OperationMix::Deletes, ..BASE };
+        bench_check(bencher, shape, false, true);
     }
 }
 
-/// Reading a million JSON lines.
+/// Parses one million JSON lines.
 #[divan::bench(sample_count = 5)]
 fn read_json_lines_1m(bencher: Bencher) {
     let text = write_json(&generate(BASE, 1));
-    bencher
-        .counter(divan::counter::BytesCount::new(text.len()))
-        .bench(|| read(divan::black_box(text.as_bytes()), None).expect("we wrote it"));
+    bencher.counter(divan::counter::BytesCount::new(text.len())).bench(|| {
+        parse_register_history(divan::black_box(text.as_bytes()), None).expect("generated history should parse")
+    });
 }
 
-/// One key, many clients: here searches blow up.
+/// One key with many clients: the worst case for search-based checkers.
 mod one_key {
     use super::*;
 
     #[divan::bench(args = [(1_000, 10), (1_000, 50), (10_000, 10), (100_000, 10)])]
     fn read_write_valid(bencher: Bencher, (operations, clients): (usize, usize)) {
-        judge(bencher, Shape { operations, clients, keys: 1, ..BASE }, false, true);
+        bench_check(bencher, GeneratorConfig { operations, clients, keys: 1, ..BASE }, false, true);
     }
 
     #[divan::bench(args = [(1_000, 10), (1_000, 50), (10_000, 10), (100_000, 10)])]
     fn read_write_stale(bencher: Bencher, (operations, clients): (usize, usize)) {
-        judge(bencher, Shape { operations, clients, keys: 1, stale: true, ..BASE }, false, false);
+        bench_check(bencher, GeneratorConfig { operations, clients, keys: 1, stale: true, ..BASE }, false, false);
     }
 }
 
-/// Deletes together with cas that expect absence.
+/// Deletes combined with compare-and-set operations that expect an absent key.
 mod presence {
     use super::*;
 
     #[divan::bench(sample_count = 10)]
     fn creates_1m_50_1_5_valid(bencher: Bencher) {
-        let shape = Shape { keys: 1, unknown_ppm: 50_000, mix: Mix::Creates, ..BASE };
-        judge(bencher, shape, false, true);
+        let shape = GeneratorConfig { keys: 1, unknown_ppm: 50_000, mix: OperationMix::Creates, ..BASE };
+        bench_check(bencher, shape, false, true);
     }
 
     #[divan::bench(args = [(1_000, 10), (1_000, 50), (10_000, 50)])]
     fn creates_valid(bencher: Bencher, (operations, clients): (usize, usize)) {
-        let shape = Shape { operations, clients, keys: 1, unknown_ppm: 50_000, mix: Mix::Creates, ..BASE };
-        judge(bencher, shape, false, true);
+        let shape =
+            GeneratorConfig { operations, clients, keys: 1, unknown_ppm: 50_000, mix: OperationMix::Creates, ..BASE };
+        bench_check(bencher, shape, false, true);
     }
 }
 
-/// Few distinct values: the search.
+/// Few distinct values, which forces the checker to search.
 mod repeated_values {
     use super::*;
 
     #[divan::bench]
     fn cas_170_5_1(bencher: Bencher) {
-        let shape = Shape { operations: 170, clients: 5, keys: 1, mix: Mix::Cas, values: Some(5), ..BASE };
-        judge(bencher, shape, false, true);
+        let shape =
+            GeneratorConfig { operations: 170, clients: 5, keys: 1, mix: OperationMix::Cas, values: Some(5), ..BASE };
+        bench_check(bencher, shape, false, true);
     }
 
     #[divan::bench]
     fn cas_170_5_1_unknown(bencher: Bencher) {
         let unknown_ppm = 200_000;
-        let shape = Shape { operations: 170, clients: 5, keys: 1, unknown_ppm, mix: Mix::Cas, values: Some(5), ..BASE };
-        judge(bencher, shape, false, true);
+        let shape = GeneratorConfig {
+            operations: 170,
+            clients: 5,
+            keys: 1,
+            unknown_ppm,
+            mix: OperationMix::Cas,
+            values: Some(5),
+            ..BASE
+        };
+        bench_check(bencher, shape, false, true);
     }
 }
 
-/// The cost of checking one of our own runs, orders included.
+/// Checks a history the size of a typical simulated run, recording linearizations.
 #[divan::bench]
-fn a_run_of_5000_operations(bencher: Bencher) {
-    let shape = Shape { operations: 5_000, clients: 10, keys: 8, unknown_ppm: 20_000, mix: Mix::Cas, ..BASE };
-    judge(bencher, shape, true, true);
+fn typical_run_5000_operations(bencher: Bencher) {
+    let shape = GeneratorConfig {
+        operations: 5_000,
+        clients: 10,
+        keys: 8,
+        unknown_ppm: 20_000,
+        mix: OperationMix::Cas,
+        ..BASE
+    };
+    bench_check(bencher, shape, true, true);
 }

@@ -1,45 +1,48 @@
-//! Who can have heard of what, through chains of messages between nodes (Lamport 1978, "happened before").
+//! Happened-before relation over the messages between nodes (Lamport, 1978).
 //!
-//! Nodes of a foreign program do not say what they apply. Whether one knew of an operation of another can then only be
-//! bounded: it did not if no chain of messages led from there to it in time.
+//! Nodes of a third-party program do not report what they apply. Their knowledge of another node's operation can
+//! therefore only be bounded: a node cannot know of an operation unless a chain of messages reached it in time.
 
-use schism_trace::{HostId, MessageId, Trace, What};
+use schism_trace::{EventKind, HostId, MessageId, Trace};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-/// How many events are looked at in all before "it may have heard" is the answer without looking: some ten seconds.
-const BUDGET: u64 = 200_000_000;
+/// The maximum total number of events to scan (about ten seconds of work). Beyond this limit, every query
+/// conservatively returns `true`.
+const MAX_SCANNED_EVENTS: u64 = 200_000_000;
 
-/// The messages of a run.
+/// Answers happened-before queries about a trace.
 pub(crate) struct Causality<'a> {
     trace: &'a Trace,
-    looked_at: Cell<u64>,
+    scanned_events: Cell<u64>,
 }
 
 impl<'a> Causality<'a> {
-    /// The messages of this trace, which must be sorted.
-    pub(crate) fn of(trace: &'a Trace) -> Causality<'a> {
-        Causality { trace, looked_at: Cell::new(0) }
+    /// Creates the relation for `trace`, which must be sorted.
+    pub(crate) fn new(trace: &'a Trace) -> Causality<'a> {
+        Causality { trace, scanned_events: Cell::new(0) }
     }
 
-    /// Whether `to` can have heard, before its event of this index in the trace, of what `from` did since a time. What
-    /// clients pass on does not count: a request carries one operation, and no others.
-    pub(crate) fn may_have_heard(&self, from: HostId, since_ns: u64, to: HostId, before: usize) -> bool {
+    /// Returns `true` if a chain of messages leads from `from`, starting at or after `since_ns`, to `to` before the
+    /// event with index `before`.
+    ///
+    /// Chains through clients are ignored, because a request carries only its own operation.
+    pub(crate) fn has_causal_path(&self, from: HostId, since_ns: u64, to: HostId, before: usize) -> bool {
         let events = &self.trace.events;
         let first = events.partition_point(|event| event.t_ns < since_ns);
         let window = events.get(first..before).unwrap_or_default();
-        self.looked_at.set(self.looked_at.get() + window.len() as u64);
-        if self.looked_at.get() > BUDGET {
+        self.scanned_events.set(self.scanned_events.get() + window.len() as u64);
+        if self.scanned_events.get() > MAX_SCANNED_EVENTS {
             return true;
         }
         let mut hosts = BTreeSet::from([from]);
         let mut messages: BTreeSet<MessageId> = BTreeSet::new();
         for event in window {
-            match event.what {
-                What::Send { message, .. } if hosts.contains(&event.host) => {
+            match event.kind {
+                EventKind::Send { message, .. } if hosts.contains(&event.host) => {
                     messages.insert(message);
                 }
-                What::Deliver { message, .. }
+                EventKind::Deliver { message, .. }
                     if event.host.index() <= self.trace.nodes && messages.contains(&message) =>
                 {
                     hosts.insert(event.host);
@@ -61,49 +64,57 @@ mod tests {
 
     const CLASS: MessageKind = MessageKind::Other;
 
-    fn name(host: u16) -> MessageId {
+    fn message_id(host: u16) -> MessageId {
         MessageId { host: HostId(host), number: 1 }
     }
 
-    fn send(from: u16, to: u16) -> (u16, What) {
-        (from, What::Send { to: HostId(to), message: name(from), class: CLASS, cause: None, payload: 0 })
+    fn send(from: u16, to: u16) -> (u16, EventKind) {
+        (from, EventKind::Send { to: HostId(to), message: message_id(from), class: CLASS, cause: None, payload: 0 })
     }
 
-    fn deliver(from: u16, to: u16) -> (u16, What) {
-        (to, What::Deliver { from: HostId(from), message: name(from), class: CLASS })
+    fn deliver(from: u16, to: u16) -> (u16, EventKind) {
+        (to, EventKind::Deliver { from: HostId(from), message: message_id(from), class: CLASS })
     }
 
-    /// Whether n3 may have heard, by the end, of what n1 did from nanosecond `since` on; n4 is no node.
-    fn heard(since_ns: u64, steps: &[(u16, What)]) -> bool {
-        let event = |(at, (host, what)): (usize, &(u16, What))| Event {
+    /// Returns `true` if a chain of messages sent at or after `since_ns` leads from n1 to n3. Host 4 is a client.
+    fn reaches(since_ns: u64, steps: &[(u16, EventKind)]) -> bool {
+        let event = |(at, (host, kind)): (usize, &(u16, EventKind))| Event {
             t_ns: at as u64,
             host: HostId(*host),
             seq: at as u32,
-            what: *what,
+            kind: *kind,
         };
         let events: Vec<Event> = steps.iter().enumerate().map(event).collect();
         let trace = Trace { nodes: 3, events, ..Trace::default() };
-        Causality::of(&trace).may_have_heard(HostId(1), since_ns, HostId(3), steps.len())
+        Causality::new(&trace).has_causal_path(HostId(1), since_ns, HostId(3), steps.len())
     }
 
     #[test]
-    fn what_is_heard_goes_along_chains_of_messages_and_forward_in_time() {
+    fn causal_path_follows_message_chains_forward_in_time() {
         let chain = [send(1, 2), deliver(1, 2), send(2, 3), deliver(2, 3)];
-        assert!(heard(0, &chain));
-        assert!(!heard(1, &chain), "it was sent before");
-        assert!(!heard(0, &[send(2, 3), send(1, 2), deliver(1, 2), deliver(2, 3)]), "n2 had not heard when it sent");
-        assert!(!heard(0, &[send(1, 3)]), "it has not arrived");
-        assert!(!heard(0, &[send(1, 4), deliver(1, 4), send(4, 3), deliver(4, 3)]), "a client passes nothing on");
+        assert!(reaches(0, &chain));
+        assert!(!reaches(1, &chain), "the first message was sent too early");
+        assert!(!reaches(0, &[send(2, 3), send(1, 2), deliver(1, 2), deliver(2, 3)]), "n2 sent before it received");
+        assert!(!reaches(0, &[send(1, 3)]), "the message was not delivered");
+        assert!(
+            !reaches(0, &[send(1, 4), deliver(1, 4), send(4, 3), deliver(4, 3)]),
+            "clients do not relay information"
+        );
     }
 
     #[test]
-    fn who_has_looked_too_long_takes_it_for_heard() {
-        let event = Event { t_ns: 0, host: HostId(1), seq: 0, what: What::Start };
+    fn exhausted_budget_assumes_causal_path() {
+        let event = Event { t_ns: 0, host: HostId(1), seq: 0, kind: EventKind::Start };
         let trace = Trace { nodes: 3, events: vec![event], ..Trace::default() };
-        let heard = |looked_at| {
-            Causality { trace: &trace, looked_at: Cell::new(looked_at) }.may_have_heard(HostId(1), 0, HostId(3), 1)
+        let reaches = |scanned_events| {
+            Causality { trace: &trace, scanned_events: Cell::new(scanned_events) }.has_causal_path(
+                HostId(1),
+                0,
+                HostId(3),
+                1,
+            )
         };
-        assert!(!heard(BUDGET - 1));
-        assert!(heard(BUDGET));
+        assert!(!reaches(MAX_SCANNED_EVENTS - 1));
+        assert!(reaches(MAX_SCANNED_EVENTS));
     }
 }

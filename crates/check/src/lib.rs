@@ -6,7 +6,7 @@ pub mod models;
 mod sort;
 pub mod transactions;
 
-// The checks of a simulated run, one property per file. They read the trace, so only the testbed can call them.
+// Checks of a simulated run, one property per file. They read the trace, so only the testbed can call them.
 #[doc(hidden)]
 pub mod catch_up;
 mod causality;
@@ -15,83 +15,84 @@ pub mod connected_majority;
 #[doc(hidden)]
 pub mod convergence;
 #[doc(hidden)]
+pub mod leadership;
+#[doc(hidden)]
 pub mod leases;
 #[doc(hidden)]
 pub mod liveness;
 #[doc(hidden)]
 pub mod lost_write;
 #[doc(hidden)]
-pub mod primaries;
-#[doc(hidden)]
 pub mod raft;
 #[doc(hidden)]
 pub mod split_brain;
 #[doc(hidden)]
-pub mod versions;
+pub mod version_quorum;
 
-pub use linearizability::Budget;
-pub use linearizability::model::{Evidence, Finding, Invocation, Model, Times};
+pub use linearizability::SearchBudget;
+pub use linearizability::model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
 pub use models::typed::check;
 
-use schism_trace::{Event, HostId, MessageId, Trace, What};
+use schism_trace::{Event, EventKind, HostId, MessageId, Trace};
 use serde::{Deserialize, Serialize};
 
-/// A property that did not hold, with the evidence.
+/// A violation of a checked property, with its evidence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Violation {
-    /// The check that found it.
+    /// The check that detected the violation.
     pub check: CheckName,
-    /// The evidence.
+    /// The evidence for the violation.
     pub certificate: Certificate,
 }
 
 impl Violation {
-    /// What `event` shows.
-    fn at(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], sentence: String) -> Violation {
+    /// Creates a violation that occurred at the time of `event`.
+    fn from_event(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], sentence: String) -> Violation {
         let (nodes, terms, at_ns) = (nodes.to_vec(), terms.to_vec(), Some(event.t_ns));
         Violation { check, certificate: Certificate { sentence, nodes, terms, at_ns, ..Certificate::default() } }
     }
 }
 
-/// The evidence of a violation: enough for a person to verify it by hand.
+/// Evidence for a violation, sufficient to verify it manually.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// The evidence in one sentence.
+    /// A one-sentence explanation of the violation.
     pub sentence: String,
-    /// Ids of the operations concerned.
+    /// The IDs of the operations involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<u32>,
-    /// The nodes concerned.
+    /// The nodes involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<HostId>,
-    /// The terms or epochs in which they acted, in the order of `nodes`.
+    /// The terms or epochs in which the nodes acted, in the order of `nodes`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub terms: Vec<u64>,
-    /// The messages that carried it.
+    /// The messages involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<MessageId>,
-    /// Since when it lasted until `at_ns`, if it is about a period.
+    /// The start of the violation in simulated nanoseconds, if it spans an interval. The interval ends at `at_ns`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ns: Option<u64>,
-    /// When the violation became undeniable, in simulated nanoseconds.
+    /// The time at which the violation became certain, in simulated nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_ns: Option<u64>,
-    /// Whether nothing has gone wrong yet: it would have, if the power of a node had gone then.
+    /// Whether the violation is only latent: it would have occurred had a node lost power at that time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_averted: bool,
 }
 
-/// The nodes that are members at this instant, by the newest configuration that any log has had. All, where none is recorded.
-fn members(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
+/// Returns the cluster members at `instant_ns`, according to the latest configuration seen in any log. Returns all
+/// nodes if no configuration was recorded.
+fn members_at(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
     let configurations = trace.events.iter().take_while(|event| event.t_ns <= instant_ns).filter_map(|event| {
-        let What::Members { at, voters, joint, learners } = event.what else { return None };
+        let EventKind::Members { at, voters, joint, learners } = event.kind else { return None };
         Some((at, voters.union(joint).union(learners)))
     });
     let newest = configurations.max_by_key(|(at, _)| *at);
     trace.node_ids().filter(move |node| newest.is_none_or(|(_, members)| members.contains(*node)))
 }
 
-/// The checks, by the names used in JSON.
+/// The name of a check, as it appears in JSON output.
 #[derive(
     Debug,
     Clone,
@@ -110,76 +111,80 @@ fn members(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum CheckName {
-    /// Some order of the acknowledged operations explains the history.
+    /// The history is linearizable.
     Linearizability,
-    /// No acknowledged write is proven gone.
+    /// No acknowledged write is provably lost.
     LostWrite,
-    /// No two nodes acknowledge conflicting operations as primaries of the same time.
+    /// No two nodes acknowledge conflicting operations while both act as leader.
     SplitBrain,
-    /// After the last fault every client is served and replicas are equal, in bounded time.
+    /// Within a bounded time after the last fault, every client is served and the replicas converge.
     Liveness,
-    /// Replicas hold the same state at the end.
+    /// All replicas hold the same state at the end of the run.
     Convergence,
-    /// At most one leader per leader id, elected in order (Raft paper, 5.2).
+    /// There is at most one leader per leader ID, and leaders are elected in order (Raft paper, section 5.2).
     ElectionSafety,
-    /// Same index and leader: same log up to there (5.3).
+    /// Logs that contain an entry with the same index and leader are identical up to that entry (Raft paper, section
+    /// 5.3).
     LogMatching,
-    /// A committed entry is in every later leader's log (5.4).
+    /// A committed entry is in the log of every later leader (Raft paper, section 5.4).
     LeaderCompleteness,
-    /// No two nodes apply different entries at one index (5.4.3).
+    /// No two nodes apply different entries at the same index (Raft paper, section 5.4.3).
     StateMachineSafety,
     /// A committed entry never changes.
     CommittedImmutable,
-    /// A node's vote, commit and apply positions never go back.
+    /// A node's vote, commit index and applied index never decrease.
     Monotonic,
-    /// A committed entry is durable on a majority (5.3, 6).
+    /// A committed entry is durable on a majority (Raft paper, sections 5.3 and 6).
     CommitQuorum,
-    /// After a restart a log is as it was (figure 2).
+    /// A node's log survives a restart unchanged (Raft paper, figure 2).
     LogDurability,
-    /// A command takes effect once, through the same entry everywhere (Raft dissertation, 6.3).
+    /// A command takes effect exactly once, through the same entry on every node (Raft dissertation, section 6.3).
     ExactlyOnce,
-    /// A leader reads from a state that has all that was acknowledged before it was asked (6.4).
+    /// A leader serves a read from a state that includes every write acknowledged before the read arrived (Raft
+    /// dissertation, section 6.4).
     ReadIndex,
-    /// A node does not grant a lease while another node holds one that it granted (Gray and Cheriton, 1989).
+    /// A node does not grant a lease while another node still holds a lease from it (Gray and Cheriton, 1989).
     LeaseExclusivity,
-    /// States with everything up to one position are the same, in snapshots, on disks and in memory (2, 7).
+    /// States that cover the same log prefix are equal, whether in a snapshot, on disk or in memory (Raft paper,
+    /// sections 2 and 7).
     SnapshotAgreement,
     /// No process panics.
     Panic,
-    /// A service that is not the store answers as its model says.
+    /// A service other than the built-in key-value store conforms to its model.
     Service,
-    /// Transactions are as isolated as their store promises.
+    /// Transactions satisfy the isolation level that the store promises.
     Transactions,
-    /// While nobody writes, every member gets what is committed, in bounded time.
+    /// In an idle cluster, every member applies all committed entries within a bounded time.
     CatchUp,
-    /// A node reads from its storage what it has stored (figure 2, 7).
+    /// A node's storage returns the data that was written to it (Raft paper, figure 2 and section 7).
     StorageContract,
-    /// Without a primary, what a client is answered is on the disks of a majority (Attiya, Bar-Noy and Dolev, 1995).
+    /// In a leaderless system, every version returned to a client is durable on a majority (Attiya, Bar-Noy and Dolev,
+    /// 1995).
     VersionQuorum,
-    /// While faults last, a majority whose nodes reach each other serves its clients, in bounded time.
+    /// While faults are active, a fully connected majority serves its clients within a bounded time.
     ConnectedMajority,
-    /// What the author of a test wrote down holds.
+    /// The test's own assertions hold.
     Assertion,
 }
 
-/// Simulated nanoseconds as seconds for people.
+/// Formats simulated nanoseconds as seconds, for example `1.250 s`.
 #[doc(hidden)]
-pub fn seconds(t_ns: u64) -> String {
+pub fn format_seconds(t_ns: u64) -> String {
     format!("{:.3} s", t_ns as f64 / 1e9)
 }
 
 impl CheckName {
-    /// The name used in files and JSON.
+    /// Returns the name used in files and JSON.
     pub fn name(self) -> &'static str {
         self.into()
     }
 
-    /// Whether it checks a safety property: no later event can undo a violation.
+    /// Returns `true` if this checks a safety property, meaning that no later event can undo a violation.
     pub fn is_safety(self) -> bool {
         !self.is_liveness() && self != CheckName::ConnectedMajority
     }
 
-    /// Whether it checks that the system recovers once all faults have ended.
+    /// Returns `true` if this checks that the system recovers after all faults have ended.
     pub fn is_liveness(self) -> bool {
         matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp)
     }

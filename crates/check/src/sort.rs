@@ -1,16 +1,16 @@
-//! Sorting for code that is not hot.
+//! Sorting for cold code paths, optimized for compile time.
 //!
-//! The standard library compiles its sort again for each element type and closure, and each copy is thousands of instructions.
-//! These methods share one copy, and pay for it with an indirect call per comparison.
+//! The standard sort is monomorphized for each element type and closure, and each copy has thousands of instructions.
+//! These methods share a single copy at the cost of one indirect call per comparison.
 
 use std::cmp::Ordering;
 
-/// Stable sorts that are quick to compile.
+/// Stable sorts that compile quickly.
 pub(crate) trait ColdSort<T> {
-    /// As [`slice::sort_by_key`].
+    /// Sorts like [`slice::sort_by_key`].
     fn cold_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K);
 
-    /// As [`slice::sort`].
+    /// Sorts like [`slice::sort`].
     fn cold_sort(&mut self)
     where
         T: Ord;
@@ -18,7 +18,7 @@ pub(crate) trait ColdSort<T> {
 
 impl<T> ColdSort<T> for [T] {
     fn cold_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
-        let swaps = swaps(self.len(), &|one, other| key(&self[one]).cmp(&key(&self[other])));
+        let swaps = swaps(self.len(), &|left, right| key(&self[left]).cmp(&key(&self[right])));
         swaps.into_iter().enumerate().for_each(|(at, from)| self.swap(at, from));
     }
 
@@ -26,18 +26,18 @@ impl<T> ColdSort<T> for [T] {
     where
         T: Ord,
     {
-        let swaps = swaps(self.len(), &|one, other| self[one].cmp(&self[other]));
+        let swaps = swaps(self.len(), &|left, right| self[left].cmp(&self[right]));
         swaps.into_iter().enumerate().for_each(|(at, from)| self.swap(at, from));
     }
 }
 
-/// For each index in turn, the index to swap it with so that the elements end up sorted.
+/// Returns, for each index in turn, the index to swap it with in order to sort the elements.
 #[inline(never)]
 fn swaps(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut from: Vec<usize> = (0..len).collect();
-    from.sort_by(|one, other| compare(*one, *other));
+    from.sort_by(|left, right| compare(*left, *right));
     for at in 0..len {
-        // An earlier swap has moved the element away: follow it.
+        // Follow an element that an earlier swap has moved.
         while from[at] < at {
             from[at] = from[from[at]];
         }
@@ -51,7 +51,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn the_order_is_that_of_the_standard_stable_sort(mut cold: Vec<(u8, u8)>) {
+        fn matches_standard_stable_sort(mut cold: Vec<(u8, u8)>) {
             let mut standard = cold.clone();
             cold.cold_sort_by_key(|pair| pair.0 % 8);
             standard.sort_by_key(|pair| pair.0 % 8);

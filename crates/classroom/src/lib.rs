@@ -1,19 +1,19 @@
-//! Lessons, cases and the playground: failures of networks, each with a prediction to meet.
+//! Lessons, case studies and a playground about network failures. Each lesson compares a prediction with a simulation.
 //!
-//! * `class` (feature `cli`): a class whose phones buy from a simulated store.
-//! * `cli` (feature `cli`): the commands that this crate adds.
-//! * [`lab`]: the playground's engine, one JSON interface.
-//! * [`report`]: a lesson's predictions beside its measurements.
-//! * [`stories`]: the lessons and cases.
-//! * `tcp`: TCP with its states and time-outs, over datagrams.
+//! * `class` (feature `cli`): a classroom game in which students' phones buy from a simulated store.
+//! * `cli` (feature `cli`): the subcommands that this crate adds.
+//! * [`playground`]: the playground engine and its JSON interface.
+//! * [`report`]: reports that compare a lesson's predictions with its measurements.
+//! * [`lessons`]: the lessons and case studies.
+//! * `tcp`: TCP, including its states and timeouts, over simulated datagrams.
 
-#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code serves only the command"))]
+#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code is used only by the CLI"))]
 
 #[cfg(feature = "cli")]
 mod class;
 #[cfg(feature = "cli")]
 pub mod cli;
-pub mod lab;
+pub mod lessons;
+pub mod playground;
 pub mod report;
-pub mod stories;
 mod tcp;

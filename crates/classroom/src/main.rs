@@ -1,5 +1,5 @@
-//! The `schism` command with lessons, cases and the playground.
+//! The `schism` binary, extended with lessons, case studies and the playground.
 
 fn main() -> std::process::ExitCode {
-    schism_cli::main::<schism_classroom::cli::Classroom>()
+    schism_cli::main::<schism_classroom::cli::ClassroomCommand>()
 }

@@ -1,29 +1,29 @@
-//! What a class hands in may be anything.
+//! Tests of the grader with malicious submissions.
 
 use super::folder::Folder;
-use super::stories::answer_of;
+use super::lessons::student_answers;
 
 #[cfg(unix)]
 #[test]
-fn a_class_cannot_hang_the_grader_nor_write_formulas() {
-    let folder = Folder::new();
-    let answer = answer_of("pool-exhaustion", "ada", "44", true);
-    let ran = folder.run(&format!("lesson pool-exhaustion --student ada --out class --answer {answer}"));
-    assert_eq!(ran.code, 0, "{}", ran.err);
+fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
+    let dir = Folder::new();
+    let answer = student_answers("pool-exhaustion", "ada", "44", true);
+    let output = dir.run(&format!("lesson pool-exhaustion --student ada --out class --answer {answer}"));
+    assert_eq!(output.code, 0, "{}", output.err);
     for link in ["class/one", "class/two"] {
-        std::os::unix::fs::symlink(".", folder.path(link)).unwrap();
+        std::os::unix::fs::symlink(".", dir.path(link)).unwrap();
     }
-    std::os::unix::fs::symlink("/dev/zero", folder.path("class/zero.json")).unwrap();
-    let made = std::process::Command::new("mkfifo").arg(folder.path("class/pipe.json")).status().unwrap();
-    assert!(made.success());
-    folder.write("class/=1+1.json", "{}");
-    folder.write("class/big.json", &" ".repeat(100_000));
-    let ran = folder.run("lesson grade class --csv");
-    assert_eq!(ran.code, 1, "{}", ran.err);
-    let lines: Vec<&str> = ran.out.lines().collect();
-    assert_eq!(lines.len(), 6, "{}", ran.out);
-    assert!(lines.iter().any(|line| line.ends_with(",'=1+1.json")), "{}", ran.out);
-    assert!(lines.iter().any(|line| line.starts_with("ada,pool-exhaustion,2,2,")), "{}", ran.out);
-    assert_eq!(ran.out.matches("it is no file").count(), 2, "{}", ran.out);
-    assert!(ran.out.contains("longer than an answer may be (64 KiB)"), "{}", ran.out);
+    std::os::unix::fs::symlink("/dev/zero", dir.path("class/zero.json")).unwrap();
+    let status = std::process::Command::new("mkfifo").arg(dir.path("class/pipe.json")).status().unwrap();
+    assert!(status.success());
+    dir.write("class/=1+1.json", "{}");
+    dir.write("class/big.json", &" ".repeat(100_000));
+    let output = dir.run("lesson grade class --csv");
+    assert_eq!(output.code, 1, "{}", output.err);
+    let lines: Vec<&str> = output.out.lines().collect();
+    assert_eq!(lines.len(), 6, "{}", output.out);
+    assert!(lines.iter().any(|line| line.ends_with(",'=1+1.json")), "{}", output.out);
+    assert!(lines.iter().any(|line| line.starts_with("ada,pool-exhaustion,2,2,")), "{}", output.out);
+    assert_eq!(output.out.matches("not a regular file").count(), 2, "{}", output.out);
+    assert!(output.out.contains("exceeds the size limit for submissions (64 KiB)"), "{}", output.out);
 }

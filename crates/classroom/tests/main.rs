@@ -1,13 +1,13 @@
-//! The command as a class uses it, and what its lessons claim.
+//! Integration tests of the classroom command and of its lessons' claims.
 
 mod cases;
 mod hostile;
+mod lessons;
 mod proposals;
-mod stories;
 
-#[allow(dead_code, reason = "the tests of each crate use a part")]
-#[path = "../../../crates/cli/tests/cli/folder.rs"]
+#[allow(dead_code, reason = "each crate's tests use only some of the helpers")]
+#[path = "../../../crates/cli/tests/cli/test_dir.rs"]
 mod folder;
 
-/// What is run.
+/// The path of the binary under test.
 const PROGRAM: &str = env!("CARGO_BIN_EXE_schism-classroom");

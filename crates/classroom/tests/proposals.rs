@@ -1,19 +1,22 @@
-//! What the chapters propose under "Change one thing" is taken as it is written there, and shows something.
+//! Checks that the parameter changes that each chapter proposes under "Change one thing" are valid as written and
+//! affect the results.
 
-use super::stories::{brief_or_all, broken, tell};
-use schism_classroom::stories::list::listed;
-use schism_classroom::stories::{Comparison, StoryFile, catalogue};
+use super::lessons::{failed_claims, run_lesson, selected_lessons};
+use schism_classroom::lessons::registry::find_builtin;
+use schism_classroom::lessons::{LessonFile, VariantComparison, builtin_lessons};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Parameters with their new values, as text.
+/// A set of parameter overrides, with the values as TOML text.
 type Change = BTreeMap<String, String>;
 
-/// What a chapter proposes: each item of the list is a change, and a parameter that comes again in it begins another.
-fn proposals(story: &StoryFile) -> Vec<Change> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/lessons/{}.md", story.name));
+/// Parses a chapter's proposals. Each list item is one change, and a repeated parameter within an item starts another.
+fn proposals(lesson: &LessonFile) -> Vec<Change> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/lessons/{}.md", lesson.name));
     let text = std::fs::read_to_string(path).unwrap();
-    let (_, section) = text.split_once("\n## Change one thing\n").unwrap_or_else(|| panic!("{} has none", story.name));
+    let (_, section) = text
+        .split_once("\n## Change one thing\n")
+        .unwrap_or_else(|| panic!("{} has no \"Change one thing\" section", lesson.name));
     let section = section.split("\n## ").next().unwrap();
     let mut all = Vec::new();
     for item in section.split("\n* ").skip(1) {
@@ -27,59 +30,59 @@ fn proposals(story: &StoryFile) -> Vec<Change> {
         }
         all.extend((!change.is_empty()).then_some(change));
     }
-    assert!(!all.is_empty(), "{} proposes no change", story.name);
+    assert!(!all.is_empty(), "{} proposes no change", lesson.name);
     all
 }
 
-/// The story with this change, as a student makes it: in a copy of the file, with nothing else touched.
-fn changed(story: &StoryFile, change: &Change) -> StoryFile {
-    let text = listed(&story.name).unwrap().text;
+/// Applies a change as a student would, by editing only those lines in a copy of the lesson file.
+fn apply_change(lesson: &LessonFile, change: &Change) -> LessonFile {
+    let text = find_builtin(&lesson.name).unwrap().text;
     let line = |line: &str| {
         let value = line.split_once(" = ").and_then(|(name, _)| change.get(name).map(|value| (name, value)));
         value.map_or(format!("{line}\n"), |(name, value)| format!("{name} = {value}\n"))
     };
     let (parameters, rest) = text.split_once("[perturbed]").unwrap();
-    let own: String = parameters.lines().map(line).collect();
-    let own = StoryFile::parse("yours.toml", &format!("{own}[perturbed]{rest}"));
-    let own = own.unwrap_or_else(|error| panic!("{}, {change:?}: {}", story.name, error.plain()));
-    let parameters = own.model.parameters();
+    let modified: String = parameters.lines().map(line).collect();
+    let modified = LessonFile::parse("yours.toml", &format!("{modified}[perturbed]{rest}"));
+    let modified = modified.unwrap_or_else(|error| panic!("{}, {change:?}: {}", lesson.name, error.to_plain_text()));
+    let parameters = modified.model.parameters();
     for (name, value) in change {
-        let found = parameters.get(name).unwrap_or_else(|| panic!("{} has no `{name}`", story.name));
-        assert_eq!(found.to_string(), *value, "{}: {name}", story.name);
+        let found = parameters.get(name).unwrap_or_else(|| panic!("{} has no `{name}`", lesson.name));
+        assert_eq!(found.to_string(), *value, "{}: {name}", lesson.name);
     }
-    own
+    modified
 }
 
 #[test]
-fn are_taken_as_they_are_written() {
-    for story in catalogue() {
-        for change in proposals(&story) {
-            let own = changed(&story, &change);
-            assert!(!own.lesson.questions.is_empty(), "{}, {change:?}: nothing is asked any more", story.name);
+fn proposed_changes_are_valid() {
+    for lesson in builtin_lessons() {
+        for change in proposals(&lesson) {
+            let own = apply_change(&lesson, &change);
+            assert!(!own.lesson.questions.is_empty(), "{}, {change:?}: no questions remain", lesson.name);
         }
     }
 }
 
-/// With `SCHISM_SEEDS` those of the long stories, too.
+/// The slow lessons are included only if `SCHISM_SEEDS` is set.
 #[test]
-fn show_something() {
-    let mut wrong = Vec::new();
-    for story in brief_or_all() {
-        let measured = |compared: &Comparison| {
-            let claims = compared.claims.iter();
-            // As text, since NaN does not equal itself.
+fn proposed_changes_affect_the_measurements() {
+    let mut failures = Vec::new();
+    for lesson in selected_lessons() {
+        let measured = |comparison: &VariantComparison| {
+            let claims = comparison.claims.iter();
+            // Compare as text, because NaN is not equal to itself.
             claims.map(|claim| format!("{} {} {:?}", claim.variant, claim.name, claim.measured)).collect::<Vec<_>>()
         };
-        let unchanged = measured(&tell(&story, 0));
-        for change in proposals(&story) {
-            let compared = tell(&changed(&story, &change), 0);
-            if !compared.holds() {
-                wrong.push(format!("{}, {change:?}: {:?}", story.name, broken(&compared.claims)));
+        let unchanged = measured(&run_lesson(&lesson, 0));
+        for change in proposals(&lesson) {
+            let comparison = run_lesson(&apply_change(&lesson, &change), 0);
+            if !comparison.all_claims_hold() {
+                failures.push(format!("{}, {change:?}: {:?}", lesson.name, failed_claims(&comparison.claims)));
             }
-            if measured(&compared) == unchanged {
-                wrong.push(format!("{}, {change:?} changes nothing", story.name));
+            if measured(&comparison) == unchanged {
+                failures.push(format!("{}, {change:?} changes nothing", lesson.name));
             }
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
 }

@@ -1,175 +1,182 @@
-//! `schism check`: is a history, of any system, linearizable?
+//! `schism check`: checks histories from any system for linearizability.
 
-mod objects;
+mod models;
 mod registers;
 mod report;
 
-use super::Jobs;
-use super::exit::{Exit, Failure};
-use super::histories::{Reading, refused};
+use super::JobsArg;
+use super::exit::{CliError, CommandStatus};
+use super::history_input::{HistoryInputArgs, history_error};
 use super::terminal::Terminal;
-use super::unwritten::Unwritten;
+use super::write_errors::WriteErrors;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use registers::Registers;
-use report::{CheckReport, Verdict, max_keys};
-use schism::check::linearizability::explain::Extent;
-use schism::check::linearizability::{Budget, Options};
-use schism::check::models::{MODELS, NamedModel, guess};
-use schism::history::Columns;
-use schism::history::formats::{Content, FormatError, Initial, RawHistory};
-use schism::report::file::write_whole;
-use schism::report::json;
+use registers::RegisterCheck;
+use report::{CheckReport, CheckVerdict, max_keys};
+use schism::check::linearizability::explain::TimelineDetail;
+use schism::check::linearizability::{CheckOptions, SearchBudget};
+use schism::check::models::{MODELS, NamedModel, infer_model};
+use schism::history::ColumnarHistory;
+use schism::history::formats::{FormatError, InitialValue, ParsedHistory, RawHistory};
+use schism::report::atomic_file::write_atomic;
+use schism::report::json_lines;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 /// Arguments of `schism check`.
 #[derive(Args)]
-pub(crate) struct Check {
-    /// Histories: JSON lines, events in EDN or JSON, Jepsen's logs or porcupine's text, gzipped or not; `-` is
+pub(crate) struct CheckArgs {
+    /// History files: JSON lines, EDN or JSON events, Jepsen logs or Porcupine text, optionally gzipped. Use `-` for
     /// standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// What was tested [default: what the operations leave no doubt about].
+    /// Model to check against [default: inferred from the operations, if unambiguous].
     #[arg(long, value_name = "MODEL", value_parser = model_names())]
     model: Option<String>,
     #[command(flatten)]
-    reading: Reading,
-    /// Budget of the search per key, in steps; when it ends the verdict is unknown. Keys whose values are unique
-    /// need none.
+    input: HistoryInputArgs,
+    /// Step limit for the search, per key; the verdict is unknown if it is reached. Keys with unique values need no
+    /// search.
     #[arg(long, value_name = "STEPS")]
     check_steps: Option<u64>,
-    /// Memory for situations that the search remembers, over all keys at a time, in MiB: each job has its share. When
-    /// that is full the verdict is unknown.
+    /// Memory limit for cached search states in MiB, divided among the jobs; the verdict is unknown if it is reached.
     #[arg(long, value_name = "MIB", default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..))]
     check_memory: u32,
     #[command(flatten)]
-    jobs: Jobs,
-    /// Confirm each verdict by its proof: replay the order of every key that passes, and refute every order of one
-    /// that does not. Exit 70 if a proof does not hold; a proof that is too long to go through again is told as not
-    /// verified and leaves the verdict as it is.
+    jobs: JobsArg,
+    /// Verify each verdict independently: replay the linearization of each passing key, and refute every order for each
+    /// failing key. Exits with 70 if verification fails. A witness that is too large is reported as not verified and
+    /// does not change the verdict.
     #[arg(long)]
     verify: bool,
-    /// Show an order of the operations that explains every answer, if there is one.
+    /// Print a linearization of the operations, if one exists.
     #[arg(long)]
     order: bool,
-    /// Draw the first violation into this SVG file, or the order if there is none.
+    /// Write an SVG timeline of the first violation, or of the linearization if there is none.
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
-    /// Tell and draw every operation of an argument or an order, however long, and every key that is violated.
+    /// Show every violated key, and every operation of a witness or linearization.
     #[arg(long)]
     all: bool,
-    /// What keys hold before the first operation: a whole number, or a text in double quotes, for every key or, as
-    /// KEY=VALUE, for one. May be given several times [default: nothing, keys are absent].
-    #[arg(long, value_name = "[KEY=]VALUE", value_parser = Initial::parse, allow_hyphen_values = true)]
-    initial: Vec<Initial>,
+    /// Initial value of every key, or of one key with KEY=VALUE: an integer or a double-quoted string. May be repeated
+    /// [default: keys are absent].
+    #[arg(long, value_name = "[KEY=]VALUE", value_parser = InitialValue::parse, allow_hyphen_values = true)]
+    initial: Vec<InitialValue>,
 }
 
 /// Well-known models that are not supported, each with the tool that checks it.
 const UNSUPPORTED: [(&str, &str); 2] =
     [("rw-register", "Elle (github.com/jepsen-io/elle)"), ("kafka", "Maelstrom (github.com/jepsen-io/maelstrom)")];
 
-/// The names of all models.
+/// Returns a parser for the names of all models.
 fn model_names() -> PossibleValuesParser {
-    let register = PossibleValue::new("register").help("registers, each with a key");
-    let others = MODELS.iter().map(|model| PossibleValue::new(model.name).help(model.object));
+    let register = PossibleValue::new("register").help("read/write registers, one per key");
+    let others = MODELS.iter().map(|model| PossibleValue::new(model.name).help(model.slot));
     let unsupported = UNSUPPORTED.map(|(name, _)| PossibleValue::new(name).hide(true));
     std::iter::once(register).chain(others).chain(unsupported).collect::<Vec<_>>().into()
 }
 
 #[derive(Default, Serialize)]
-struct Summary {
+struct CheckSummary {
     files: usize,
     violations: usize,
     unknown: usize,
-    /// Files that could not be read.
+    /// The number of files that could not be read.
     refused: usize,
     operations: usize,
 }
 
-/// The picture that `--svg` asks for.
+/// The state of the `--svg` output.
 #[derive(Default)]
-struct Drawing {
-    /// The verdict on the history that it shows so far.
-    verdict: Option<Verdict>,
-    unwritten: Unwritten,
+struct SvgOutput {
+    /// The verdict of the history that has been drawn, if any.
+    verdict: Option<CheckVerdict>,
+    write_errors: WriteErrors,
 }
 
-impl Check {
-    /// Checks one file after another. One that cannot be read keeps no other from being judged.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl CheckArgs {
+    /// Checks each file in turn. An unreadable file does not prevent the others from being checked.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if let Some((name, tool)) = UNSUPPORTED.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
-            return Err(Failure::Usage(format!("the model {name} is not supported: check such histories with {tool}")));
+            return Err(CliError::Usage(format!(
+                "the model {name} is not supported: check such histories with {tool}"
+            )));
         }
-        self.spares_its_input()?;
-        let mut summary = Summary { files: self.files.len(), ..Summary::default() };
-        let (mut drawing, mut is_proof_wrong) = (Drawing::default(), false);
+        self.ensure_svg_is_not_input()?;
+        let mut summary = CheckSummary { files: self.files.len(), ..CheckSummary::default() };
+        let (mut svg_output, mut verification_failed) = (SvgOutput::default(), false);
         for file in &self.files {
             let (report, svg) = match self.check(file, terminal) {
-                Err(refused @ Failure::Input(_)) if self.files.len() > 1 => {
-                    refused.print();
+                Err(error @ CliError::Input(_)) if self.files.len() > 1 => {
+                    error.print();
                     summary.refused += 1;
                     continue;
                 }
                 checked => checked?,
             };
             summary.operations += report.operations;
-            summary.violations += usize::from(report.verdict == Verdict::Violation);
-            summary.unknown += usize::from(report.verdict == Verdict::Unknown);
-            is_proof_wrong |= report.verified == Some(false);
+            summary.violations += usize::from(report.verdict == CheckVerdict::Violation);
+            summary.unknown += usize::from(report.verdict == CheckVerdict::Unknown);
+            verification_failed |= report.verified == Some(false);
             terminal.report(&report)?;
-            self.draw(svg, report.verdict, &mut drawing, terminal)?;
+            self.write_svg(svg, report.verdict, &mut svg_output, terminal)?;
         }
         if terminal.json && summary.files > 1 {
-            terminal.line(&json::line("checks", &summary))?;
+            terminal.line(&json_lines::to_json_line("checks", &summary))?;
         }
-        Ok(drawing.unwritten.exit(match summary {
-            _ if is_proof_wrong => Exit::Harness,
-            Summary { refused: 1.., .. } => Exit::Input,
-            Summary { violations: 1.., .. } => Exit::Violation,
-            Summary { unknown: 1.., .. } => Exit::Inconclusive,
-            _ => Exit::Expected,
+        Ok(svg_output.write_errors.status(match summary {
+            _ if verification_failed => CommandStatus::Harness,
+            CheckSummary { refused: 1.., .. } => CommandStatus::Input,
+            CheckSummary { violations: 1.., .. } => CommandStatus::Violation,
+            CheckSummary { unknown: 1.., .. } => CommandStatus::Inconclusive,
+            _ => CommandStatus::Expected,
         }))
     }
 
-    /// Reads and checks one file. Also returns its picture, if `--svg` asks for one.
-    fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), Failure> {
+    /// Reads and checks one file. Also returns its timeline if `--svg` is set.
+    fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), CliError> {
         let (started, named) = (Instant::now(), self.model.as_deref());
         let finish = |report: CheckReport, read_s| {
             let keys_omitted = report.keys_violated.saturating_sub(max_keys(self.extent()));
             CheckReport { file: file.to_owned(), read_s, keys_omitted, ..report }
         };
-        let columns = match (self.reading.read(file, terminal)?, named) {
-            (Content::Register(columns), None | Some("register")) => Ok(columns),
-            (Content::Register(_), Some(name)) => {
-                let reason = format!("this form has operations of registers only, and none of a {name}: write events");
+        let columns = match (self.input.read(file, terminal)?, named) {
+            (ParsedHistory::Register(columns), None | Some("register")) => Ok(columns),
+            (ParsedHistory::Register(_), Some(name)) => {
+                let reason =
+                    format!("this format holds only register operations, not {name} operations; use an event format");
                 Err(FormatError { line: 1, reason })
             }
-            (Content::Events(history), _) => {
+            (ParsedHistory::Events(history), _) => {
                 let model =
-                    named.map_or_else(|| guess(&history), |name| MODELS.iter().find(|model| model.name == name));
+                    named.map_or_else(|| infer_model(&history), |name| MODELS.iter().find(|model| model.name == name));
                 if let Some(model) = model {
                     let read_s = started.elapsed().as_secs_f64();
-                    return Ok((finish(self.check_object(file, model, &history)?, read_s), None));
+                    return Ok((finish(self.check_model(file, model, &history)?, read_s), None));
                 }
                 history.into_register(named.is_some())
             }
         };
         let read_s = started.elapsed().as_secs_f64();
-        let registers = self.check_registers(file, columns.map_err(|error| refused(file, error))?, terminal)?;
+        let registers = self.check_registers(file, columns.map_err(|error| history_error(file, error))?, terminal)?;
         let svg = self.svg.as_ref().and_then(|_| registers.svg());
         Ok((finish(registers.report, read_s), svg))
     }
 
-    fn check_registers(&self, file: &str, columns: Columns, terminal: &Terminal) -> Result<Registers, Failure> {
-        let mut registers = Registers::check(columns, &self.initial, self.options(), self.extent())
-            .map_err(|error| Failure::input(format!("{file}: --initial: {error}")))?;
+    fn check_registers(
+        &self,
+        file: &str,
+        columns: ColumnarHistory,
+        terminal: &Terminal,
+    ) -> Result<RegisterCheck, CliError> {
+        let mut registers = RegisterCheck::check(columns, &self.initial, self.options(), self.extent())
+            .map_err(|error| CliError::input(format!("{file}: --initial: {error}")))?;
         if !terminal.json {
-            registers.show_violations(terminal.style.unicode);
+            registers.add_violation_figures(terminal.style.unicode);
         }
         if self.order {
-            registers.show_order(terminal.style.unicode);
+            registers.add_linearization(terminal.style.unicode);
         }
         if self.verify {
             registers.verify();
@@ -177,7 +184,7 @@ impl Check {
         Ok(registers)
     }
 
-    fn check_object(&self, file: &str, model: &NamedModel, history: &RawHistory) -> Result<CheckReport, Failure> {
+    fn check_model(&self, file: &str, model: &NamedModel, history: &RawHistory) -> Result<CheckReport, CliError> {
         let given = [
             (self.verify, "--verify"),
             (self.order, "--order"),
@@ -185,53 +192,54 @@ impl Check {
             (!self.initial.is_empty(), "--initial"),
         ];
         if let Some((_, option)) = given.into_iter().find(|(is_given, _)| *is_given) {
-            return Err(Failure::Usage(format!(
-                "{option} is for registers, and {file} is checked as {}",
-                model.object
+            return Err(CliError::Usage(format!(
+                "{option} applies only to registers, but {file} is checked as {}",
+                model.slot
             )));
         }
-        objects::check(model, self.model.is_none(), history, self.options().budget, self.extent())
-            .map_err(|error| refused(file, error))
+        models::check(model, self.model.is_none(), history, self.options().budget, self.extent())
+            .map_err(|error| history_error(file, error))
     }
 
-    fn extent(&self) -> Extent {
-        if self.all { Extent::All } else { Extent::Core }
+    fn extent(&self) -> TimelineDetail {
+        if self.all { TimelineDetail::All } else { TimelineDetail::Core }
     }
 
-    /// Draws the first violation of all files, or else the first order.
-    fn draw(
+    /// Writes the timeline of the first violation in any file, or else of the first linearization.
+    fn write_svg(
         &self,
         svg: Option<String>,
-        verdict: Verdict,
-        drawing: &mut Drawing,
+        verdict: CheckVerdict,
+        svg_output: &mut SvgOutput,
         terminal: &mut Terminal,
-    ) -> Result<(), Failure> {
-        let is_better =
-            drawing.verdict.is_none_or(|drawn| drawn != Verdict::Violation && verdict == Verdict::Violation);
+    ) -> Result<(), CliError> {
+        let is_better = svg_output
+            .verdict
+            .is_none_or(|drawn| drawn != CheckVerdict::Violation && verdict == CheckVerdict::Violation);
         if let (Some(path), Some(svg), true) = (&self.svg, svg, is_better) {
-            drawing.verdict = Some(verdict);
-            let written = write_whole(path, svg).map_err(Failure::from);
-            if drawing.unwritten.attempt(written, "name another file with --svg")?.is_some() {
-                terminal.remark(&format!("drawn: {}", path.display()))?;
+            svg_output.verdict = Some(verdict);
+            let written = write_atomic(path, svg).map_err(CliError::from);
+            if svg_output.write_errors.warn_on_error(written, "choose another file with --svg")?.is_some() {
+                terminal.remark(&format!("timeline: {}", path.display()))?;
             }
         }
         Ok(())
     }
 
-    /// The picture must not overwrite a history.
-    fn spares_its_input(&self) -> Result<(), Failure> {
-        let Some(picture) = self.svg.as_ref().and_then(|path| path.canonicalize().ok()) else { return Ok(()) };
-        let same = self.files.iter().find(|file| Path::new(file).canonicalize().is_ok_and(|path| path == picture));
+    /// Returns an error if `--svg` would overwrite an input file.
+    fn ensure_svg_is_not_input(&self) -> Result<(), CliError> {
+        let Some(svg_path) = self.svg.as_ref().and_then(|path| path.canonicalize().ok()) else { return Ok(()) };
+        let same = self.files.iter().find(|file| Path::new(file).canonicalize().is_ok_and(|path| path == svg_path));
         same.map_or(Ok(()), |file| {
-            Err(Failure::Usage(format!("--svg would overwrite the history {file}; name another file")))
+            Err(CliError::Usage(format!("--svg would overwrite the history {file}; choose another file")))
         })
     }
 
-    fn options(&self) -> Options {
+    fn options(&self) -> CheckOptions {
         let jobs = self.jobs.count();
-        let mut budget = Budget::default();
+        let mut budget = SearchBudget::default();
         budget.memory_bytes = (self.check_memory as usize).saturating_mul(1 << 20) / jobs;
         budget.steps = self.check_steps.unwrap_or(budget.steps);
-        Options { budget, orders: self.verify || self.order || self.svg.is_some(), jobs }
+        CheckOptions { budget, record_linearizations: self.verify || self.order || self.svg.is_some(), jobs }
     }
 }

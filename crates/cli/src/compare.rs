@@ -1,93 +1,96 @@
-//! `schism compare`: several systems under the same faults and the same clients.
+//! `schism compare`: runs several systems with the same faults and workload.
 
-use super::exit::{Exit, Failure};
-use super::recordings::{self, quoted};
+use super::exit::{CliError, CommandStatus};
+use super::recordings::{self, shell_quote};
 use super::terminal::Terminal;
-use super::unwritten::Unwritten;
 use super::warn::warn;
-use super::{OneSeed, ScenarioArgs, SimArg, parse_system, program_of, ready};
+use super::write_errors::WriteErrors;
+use super::{ScenarioArgs, SeedArg, SimArg, ensure_starts, parse_system, scenario_program};
 use crate::report::comparison::ComparisonReport;
 use clap::Args;
-use schism::report::page::page;
+use schism::report::html::render_html_report;
 use schism::run::System;
-use schism::run::{Comparison, Simulator, compare};
+use schism::run::{Simulator, SystemComparison, compare};
 use schism::scenario::Scenario;
 use schism_viewer::Program;
 use std::path::Path;
 
 /// Arguments of `schism compare`.
 #[derive(Args)]
-pub(crate) struct Compare {
+pub(crate) struct CompareArgs {
     #[command(flatten)]
-    subject: ScenarioArgs,
-    /// The systems to compare, separated by commas [default: those of which the scenario expects something].
+    scenario_args: ScenarioArgs,
+    /// Comma-separated systems to compare [default: those with an expectation in the scenario].
     #[arg(long, value_delimiter = ',', value_parser = parse_system)]
     systems: Vec<System>,
     #[command(flatten)]
-    seed: OneSeed,
+    seed: SeedArg,
     #[command(flatten)]
     sim: SimArg,
-    /// Show every figure, every certificate and every fault.
+    /// Show all metrics, certificates and faults.
     #[arg(long, short)]
     verbose: bool,
-    /// Write each run in explicit form into this folder.
-    #[arg(long, value_name = "FOLDER")]
+    /// Write a recording of each run to this directory.
+    #[arg(long, value_name = "DIR")]
     out: Option<std::path::PathBuf>,
-    /// Write the comparison as a page to look into: one HTML file that needs no server.
+    /// Write the comparison as a self-contained HTML report.
     #[arg(long, value_name = "FILE")]
     html: Option<std::path::PathBuf>,
 }
 
-impl Compare {
+impl CompareArgs {
     /// Runs every system and prints the comparison.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let scenario = self.subject.load()?;
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let scenario = self.scenario_args.load()?;
         let systems = if self.systems.is_empty() {
-            named_by(&scenario)?
+            default_systems(&scenario)?
         } else {
-            self.systems.iter().map(|system| ready(*system)).collect::<Result<_, _>>()?
+            self.systems.iter().map(|system| ensure_starts(*system)).collect::<Result<_, _>>()?
         };
-        let seed = self.seed.or_that_of(&scenario);
+        let seed = self.seed.resolve(&scenario);
         let scenario = self.sim.apply(scenario, &systems)?;
-        let compared = compare(&scenario, &systems, seed, &self.subject.options())?;
-        let mut unwritten = Unwritten::default();
-        if let Some(folder) = &self.out {
-            unwritten.attempt(self.write(&compared, folder), "name another folder with --out")?;
+        let compared = compare(&scenario, &systems, seed, &self.scenario_args.options())?;
+        let mut write_errors = WriteErrors::default();
+        if let Some(dir) = &self.out {
+            write_errors.warn_on_error(self.write(&compared, dir), "choose another directory with --out")?;
         }
         terminal.report(&ComparisonReport { comparison: &compared, verbose: self.verbose })?;
         if let Some(path) = &self.html {
-            let command = format!("{} {}", Program::current(), self.again(seed, scenario.simulator()));
-            let page = page(&compared.runs, Some(&compared), &command);
-            unwritten.attempt(recordings::write_page(&page, path, terminal), "name another file with --html")?;
+            let command = format!("{} {}", Program::current(), self.args(seed, scenario.simulator()));
+            let page = render_html_report(&compared.runs, Some(&compared), &command);
+            write_errors.warn_on_error(
+                recordings::write_html_report(&page, path, terminal),
+                "choose another file with --html",
+            )?;
         }
-        Ok(unwritten.exit(exit(&compared)))
+        Ok(write_errors.status(exit_status(&compared)))
     }
 
-    /// The arguments that make this comparison again.
-    fn again(&self, seed: u64, simulator: Simulator) -> String {
-        let scenario = recordings::portable(&self.subject.scenario);
+    /// Returns the arguments that reproduce this comparison.
+    fn args(&self, seed: u64, simulator: Simulator) -> String {
+        let scenario = recordings::portable_scenario_arg(&self.scenario_args.scenario);
         let mut again = format!("compare {scenario} --seed {seed} --sim {simulator}");
         if !self.systems.is_empty() {
-            let names: Vec<String> = self.systems.iter().map(|system| quoted(system.name())).collect();
+            let names: Vec<String> = self.systems.iter().map(|system| shell_quote(system.name())).collect();
             again.push_str(&format!(" --systems {}", names.join(",")));
         }
         again
     }
 
-    fn write(&self, compared: &Comparison, folder: &Path) -> Result<(), Failure> {
+    fn write(&self, compared: &SystemComparison, dir: &Path) -> Result<(), CliError> {
         for run in &compared.runs {
-            let path = folder.join(schism::report::recording::file_name(&run.recording(), ""));
-            schism::report::recording::save(run, &path)?;
+            let path = dir.join(schism::report::recording::file_name(&run.to_recording(), ""));
+            schism::report::recording::save_run(run, &path)?;
             warn(&format!("recorded: {}", recordings::replay_command(&path)));
         }
         Ok(())
     }
 }
 
-/// The systems of which a scenario expects something, or else the two of the first lesson; the scenario's own program, if it
-/// has one, in place of the second.
-fn named_by(scenario: &Scenario) -> Result<Vec<System>, Failure> {
-    if let Some(program) = program_of(scenario)? {
+/// Returns the systems to compare by default: `raft` and the scenario's external program if it has one, otherwise the
+/// systems with an expectation, otherwise `raft` and `dual-primary`.
+fn default_systems(scenario: &Scenario) -> Result<Vec<System>, CliError> {
+    if let Some(program) = scenario_program(scenario)? {
         return Ok(vec![System::RAFT, program]);
     }
     let mut named = System::all();
@@ -95,13 +98,13 @@ fn named_by(scenario: &Scenario) -> Result<Vec<System>, Failure> {
     Ok(if named.is_empty() { vec![System::RAFT, System::DUAL_PRIMARY] } else { named })
 }
 
-/// 0 when every system behaved as expected; a failed expectation outweighs an inconclusive run.
-pub fn exit(compared: &Comparison) -> Exit {
+/// Returns the exit status of a comparison. An unmet expectation takes precedence over an inconclusive run.
+pub fn exit_status(compared: &SystemComparison) -> CommandStatus {
     if compared.as_expected {
-        Exit::Expected
+        CommandStatus::Expected
     } else if compared.unexpected.is_empty() {
-        Exit::Inconclusive
+        CommandStatus::Inconclusive
     } else {
-        Exit::Violation
+        CommandStatus::Violation
     }
 }

@@ -1,39 +1,39 @@
-//! `--check-determinism`: the same run again, under circumstances that must not matter.
+//! `--check-determinism`: repeats a run under conditions that must not affect it.
 
-use super::exit::Failure;
-use super::recordings::build;
+use super::exit::CliError;
+use super::recordings::build_id;
 use super::terminal::Terminal;
-use super::worker::{self, Reply, Request, Setup};
-use schism::report::file::unwritten;
-use schism::report::json;
+use super::worker::{self, SeedRequest, SeedResponse, WorkerSetup};
+use schism::report::atomic_file::write_error;
+use schism::report::json_lines;
 use schism::report::recording;
 use schism::run::System;
-use schism::run::{Options, Outcome, Run, repeat, run};
+use schism::run::{CompletedRun, RunOptions, RunOutcome, determinism, run};
 use schism::scenario::Scenario;
 use schism::trace::Trace;
 use schism::trace::digest::Digest;
 use schism_viewer::event;
-use schism_viewer::style::{Tone, WIDTH, wrap};
+use schism_viewer::style::{Highlight, LINE_WIDTH, wrap};
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// A run that is to be repeated.
-pub(crate) struct Again<'a> {
-    /// The scenario.
+/// The parameters needed to repeat a run.
+pub(crate) struct DeterminismCheck<'a> {
+    /// The scenario to run.
     pub scenario: &'a Scenario,
-    /// The system.
+    /// The system under test.
     pub system: System,
     /// The seed.
     pub seed: u64,
-    /// The options.
-    pub options: &'a Options,
+    /// The run options.
+    pub options: &'a RunOptions,
 }
 
 #[derive(Serialize)]
-struct Line<'a> {
+struct RepetitionReport<'a> {
     circumstance: &'a str,
     identical: bool,
     digest: Digest,
@@ -41,179 +41,180 @@ struct Line<'a> {
     first_diverging_event: Option<String>,
 }
 
-/// What is concluded from the circumstances in which a run differs.
+/// The diagnosis of a nondeterministic run.
 #[derive(Serialize)]
-struct Conclusion {
+struct Diagnosis {
     conclusion: String,
 }
 
-/// One circumstance that differs for a run in a fresh process. The local hour can be changed for a single process; the
-/// hour in UTC cannot.
+/// An aspect of the environment that is changed for a run in a fresh process. The local time can be changed per
+/// process, but UTC cannot.
 #[derive(Clone, Copy)]
-enum Varied {
+enum EnvFactor {
     Home,
     Path,
     TimeZone,
-    Language,
-    Folder,
-    Processors,
-    Logs,
+    Locale,
+    WorkingDir,
+    CpuCount,
+    Logging,
 }
 
-const VARIED: [(Varied, &str); 7] = [
-    (Varied::Home, "the home folder"),
-    (Varied::Path, "PATH"),
-    (Varied::TimeZone, "the time zone (with it the hour and the date here)"),
-    (Varied::Language, "the language"),
-    (Varied::Folder, "the folder"),
-    (Varied::Processors, "the number of processors"),
-    (Varied::Logs, "logs"),
+const ENV_FACTORS: [(EnvFactor, &str); 7] = [
+    (EnvFactor::Home, "the home directory"),
+    (EnvFactor::Path, "PATH"),
+    (EnvFactor::TimeZone, "the time zone (and thus the local time and date)"),
+    (EnvFactor::Locale, "the locale"),
+    (EnvFactor::WorkingDir, "the working directory"),
+    (EnvFactor::CpuCount, "the number of CPUs"),
+    (EnvFactor::Logging, "logging"),
 ];
 
-/// Calls `start` with `command` changed in these circumstances; `folder` is an empty directory.
-fn vary<T: Send>(
-    varied: &[(Varied, &str)],
+/// Calls `start` with `command` modified to change the given factors. `dir` is an empty directory.
+fn with_changed_env<T: Send>(
+    varied: &[(EnvFactor, &str)],
     mut command: Command,
-    folder: &Path,
+    dir: &Path,
     start: impl FnOnce(Command) -> T + Send,
 ) -> T {
     let mut is_pinned = false;
     for (varied, _) in varied {
         match varied {
-            Varied::Home => _ = command.env("HOME", folder).env("USERPROFILE", folder),
-            Varied::Path => _ = command.env("PATH", folder),
-            // In this form no table of zones is needed. No real zone has this offset.
-            Varied::TimeZone => _ = command.env("TZ", "SCH-11:47"),
-            Varied::Language => {
+            EnvFactor::Home => _ = command.env("HOME", dir).env("USERPROFILE", dir),
+            EnvFactor::Path => _ = command.env("PATH", dir),
+            // A POSIX TZ string needs no time zone database. No real zone has this offset.
+            EnvFactor::TimeZone => _ = command.env("TZ", "SCH-11:47"),
+            EnvFactor::Locale => {
                 _ = command.envs([("LANG", "tr_TR.UTF-8"), ("LC_ALL", "tr_TR.UTF-8"), ("LANGUAGE", "tr")])
             }
-            Varied::Folder => _ = command.current_dir(folder),
-            Varied::Processors => is_pinned = true,
-            Varied::Logs => _ = command.env("SCHISM_LOG", "debug"),
+            EnvFactor::WorkingDir => _ = command.current_dir(dir),
+            EnvFactor::CpuCount => is_pinned = true,
+            EnvFactor::Logging => _ = command.env("SCHISM_LOG", "debug"),
         }
     }
-    if is_pinned { on_one_processor(|| start(command)) } else { start(command) }
+    if is_pinned { on_one_cpu(|| start(command)) } else { start(command) }
 }
 
-/// The fresh process in which all of these differ.
-const ELSEWHERE: &str =
-    "in a fresh process with another home, PATH, time zone, language and folder, on one processor, with logs";
+/// The description of the repetition in which all factors are changed.
+const CHANGED_ENV_DESCRIPTION: &str =
+    "in a fresh process with a different home, PATH, time zone, locale and directory, on one CPU, with logging";
 
-impl Again<'_> {
-    /// Repeats the run in every circumstance, prints a line for each, and says whether all were identical.
-    pub(crate) fn check(&self, first: &Run, terminal: &mut Terminal) -> Result<bool, Failure> {
-        let again = |seed| run(self.scenario, self.system, seed, self.options);
-        let mut here = true;
-        for (circumstance, run) in repeat::in_process(self.seed, again)? {
-            here &= report(first, circumstance, run.outcome.digest, &run.trace, terminal)?;
+impl DeterminismCheck<'_> {
+    /// Repeats the run under each condition and prints one line for each. Returns `true` if all repetitions were
+    /// identical.
+    pub(crate) fn check(&self, first: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
+        let rerun = |seed| run(self.scenario, self.system, seed, self.options);
+        let mut same_process = true;
+        for (circumstance, run) in determinism::repeat_in_process(self.seed, rerun)? {
+            same_process &= report_repetition(first, circumstance, run.outcome.digest, &run.trace, terminal)?;
         }
-        let (digest, trace) = self.in_a_fresh_process(&[])?;
-        let fresh = report(first, "in a fresh process", digest, &trace, terminal)?;
-        let mut all = VARIED.to_vec();
+        let (digest, trace) = self.run_in_fresh_process(&[])?;
+        let fresh = report_repetition(first, "in a fresh process", digest, &trace, terminal)?;
+        let mut all = ENV_FACTORS.to_vec();
         if self.system.program().is_some() {
-            // These decide which file a command line means.
-            all.retain(|(varied, _)| !matches!(varied, Varied::Home | Varied::Path | Varied::Folder));
+            // These factors determine which program a command line refers to.
+            all.retain(|(varied, _)| !matches!(varied, EnvFactor::Home | EnvFactor::Path | EnvFactor::WorkingDir));
         }
-        let (digest, trace) = self.in_a_fresh_process(&all)?;
-        let elsewhere = report(first, ELSEWHERE, digest, &trace, terminal)?;
+        let (digest, trace) = self.run_in_fresh_process(&all)?;
+        let changed_env = report_repetition(first, CHANGED_ENV_DESCRIPTION, digest, &trace, terminal)?;
         let mut culprits = Vec::new();
-        for varied in all.into_iter().filter(|_| fresh && !elsewhere) {
-            let (digest, _) = self.in_a_fresh_process(&[varied])?;
+        for varied in all.into_iter().filter(|_| fresh && !changed_env) {
+            let (digest, _) = self.run_in_fresh_process(&[varied])?;
             culprits.extend((digest != first.outcome.digest).then_some(varied.1));
         }
-        if let Some(conclusion) = conclude(here, fresh, elsewhere, &culprits) {
+        if let Some(conclusion) = diagnose(same_process, fresh, changed_env, &culprits) {
             if terminal.json {
-                terminal.line(&json::line("nondeterminism", Conclusion { conclusion }))?;
+                terminal.line(&json_lines::to_json_line("nondeterminism", Diagnosis { conclusion }))?;
             } else {
-                terminal.line(&wrap(&conclusion, WIDTH, 2))?;
+                terminal.line(&wrap(&conclusion, LINE_WIDTH, 2))?;
             }
         }
-        Ok(here && fresh && elsewhere)
+        Ok(same_process && fresh && changed_env)
     }
 
-    /// In a new process, with these things different from what they are here.
-    fn in_a_fresh_process(&self, varied: &[(Varied, &str)]) -> Result<(Digest, Trace), Failure> {
-        let failed = |why: &dyn Display| Failure::Harness(format!("the run in a fresh process failed: {why}"));
-        let folder = tempfile::tempdir().map_err(|error| unwritten(&std::env::temp_dir(), &error))?;
-        let setup = Setup::new(self.scenario, self.system, self.options, None);
-        let reply = vary(varied, worker::command(), folder.path(), |command| {
+    /// Repeats the run in a new process with the given factors changed.
+    fn run_in_fresh_process(&self, varied: &[(EnvFactor, &str)]) -> Result<(Digest, Trace), CliError> {
+        let failed = |cause: &dyn Display| CliError::Harness(format!("the run in a fresh process failed: {cause}"));
+        let dir = tempfile::tempdir().map_err(|error| write_error(&std::env::temp_dir(), &error))?;
+        let setup = WorkerSetup::new(self.scenario, self.system, self.options, None);
+        let reply = with_changed_env(varied, worker::command(), dir.path(), |command| {
             let mut worker = setup.spawn(command, |_| ())?;
-            worker.send(&Request { seed: self.seed, record: false, trace: true });
-            worker.receive::<Result<Reply, String>>(Duration::MAX)
+            worker.send(&SeedRequest { seed: self.seed, record: false, trace: true });
+            worker.receive::<Result<SeedResponse, String>>(Duration::MAX)
         });
-        let reply = reply.map_err(|error| failed(&error))?.map_err(|why| failed(&why))?;
-        let outcome: Outcome = serde_json::from_str(&reply.outcome).map_err(|error| failed(&error))?;
-        let recorded = reply.trace.and_then(|bytes| recording::decode(&bytes[..]));
-        Ok((outcome.digest, recorded.ok_or_else(|| failed(&"its trace is too long"))?.trace))
+        let reply = reply.map_err(|error| failed(&error))?.map_err(|cause| failed(&cause))?;
+        let outcome: RunOutcome = serde_json::from_str(&reply.outcome).map_err(|error| failed(&error))?;
+        let recorded = reply.trace.and_then(|bytes| recording::decode_trace(&bytes[..]));
+        Ok((outcome.digest, recorded.ok_or_else(|| failed(&"the trace is too long"))?.trace))
     }
 }
 
-/// The kind of leak, concluded from where the run was the same: repeated in this process, in a fresh one, in a fresh
-/// one with everything around it different.
-fn conclude(here: bool, fresh: bool, elsewhere: bool, culprits: &[&str]) -> Option<String> {
-    let text = match (here, fresh, elsewhere) {
+/// Diagnoses the kind of nondeterminism from which repetitions were identical: in this process, in a fresh process, and
+/// in a fresh process with a changed environment.
+fn diagnose(same_process: bool, fresh: bool, changed_env: bool, culprits: &[&str]) -> Option<String> {
+    let text = match (same_process, fresh, changed_env) {
         (true, true, true) => return None,
         (false, true, true) => {
-            "something is kept from run to run within one process, and a fresh process does not have it: look for a static, a \
-             thread-local, a counter of the process, or tasks spawned behind `Host::spawn`. `sweep --processes` keeps seeds \
-             apart meanwhile"
+            "state persists between runs in one process: look for a static, a thread-local, a process-wide \
+             counter, or tasks spawned without `Host::spawn`. As a workaround, `sweep --processes` isolates the \
+             seeds"
                 .into()
         }
         (_, true, false) if culprits.is_empty() => {
-            "the run depends on what is around its process, though no single thing makes it differ".into()
+            "the run depends on its environment, although no single factor changes it".into()
         }
-        (_, true, false) => format!("the run depends on what is around its process: {}", culprits.join(", ")),
+        (_, true, false) => format!("the run depends on its environment: {}", culprits.join(", ")),
         (true, false, _) => {
-            "each process goes its own way and then stays with it: look for what is drawn once a process, such as an address, \
-             a process id, or the start of a hash map's keys"
+            "runs are identical within a process but differ between processes: look for a per-process value, \
+             such as an address, a process ID, or a hash map's random seed"
                 .into()
         }
         (false, false, _) => {
-            "each run goes its own way: look for the real clock, a random number, the order of a hash map, or threads".into()
+            "every run differs: look for the wall clock, unseeded randomness, hash map order, or threads".into()
         }
     };
     Some(text)
 }
 
-/// Calls `work`, which starts a process; that process may run on one processor only.
+/// Calls `work` so that any process it starts is pinned to one CPU.
 #[cfg(target_os = "linux")]
-fn on_one_processor<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+fn on_one_cpu<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
-    let bound = || {
+    let pin = || {
         let allowed = sched_getaffinity(None)?;
         let mut one = CpuSet::new();
         (0..CpuSet::MAX_CPU).find(|cpu| allowed.is_set(*cpu)).iter().for_each(|cpu| one.set(*cpu));
         sched_setaffinity(None, &one)
     };
-    // Processes inherit it from the thread that starts them, and this thread ends here.
+    // A child process inherits the affinity of the thread that starts it, so use a temporary thread.
     let work = || {
-        // If that is refused, the process runs on all: one circumstance less, but no wrong answer.
-        let _ = bound();
+        // If pinning fails, one factor goes untested, but the result is still valid.
+        let _ = pin();
         work()
     };
-    std::thread::scope(|scope| scope.spawn(work).join().expect("starting a process does not panic"))
+    std::thread::scope(|scope| scope.spawn(work).join().expect("starting a process should not panic"))
 }
 
 #[cfg(not(target_os = "linux"))]
-fn on_one_processor<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+fn on_one_cpu<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     work()
 }
 
-fn report(
-    first: &Run,
+fn report_repetition(
+    first: &CompletedRun,
     circumstance: &str,
     digest: Digest,
     trace: &Trace,
     terminal: &mut Terminal,
-) -> Result<bool, Failure> {
+) -> Result<bool, CliError> {
     let identical = first.outcome.digest == digest;
-    let divergence = (!identical).then(|| event::what_differs(&first.trace, trace));
+    let divergence = (!identical).then(|| event::describe_digest_mismatch(&first.trace, trace));
     if terminal.json {
-        let line = Line { circumstance, identical, digest, first_diverging_event: divergence };
-        terminal.line(&json::line("determinism", line))?;
+        let line = RepetitionReport { circumstance, identical, digest, first_diverging_event: divergence };
+        terminal.line(&json_lines::to_json_line("determinism", line))?;
     } else if let Some(divergence) = divergence {
-        let text = format!("NOT deterministic {circumstance} (build {}): {divergence}", build());
-        terminal.line(&terminal.style.paint(Tone::Bad, &text))?;
+        let text = format!("NOT deterministic {circumstance} (build {}): {divergence}", build_id());
+        terminal.line(&terminal.style.paint(Highlight::Bad, &text))?;
     } else {
         terminal.line(&format!("same digest {circumstance}"))?;
     }
@@ -225,30 +226,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_conclusion_names_the_kind_of_leak() {
-        assert_eq!(conclude(true, true, true, &[]), None);
-        let says = |here, fresh, elsewhere, culprits: &[&str]| conclude(here, fresh, elsewhere, culprits).unwrap();
-        assert!(says(false, true, true, &[]).contains("kept from run to run within one process"));
-        assert!(says(true, true, false, &["PATH"]).ends_with("around its process: PATH"));
-        assert!(says(true, false, false, &[]).contains("each process goes its own way"));
-        assert!(says(false, false, false, &[]).contains("each run goes its own way"));
+    fn diagnosis_names_kind_of_nondeterminism() {
+        assert_eq!(diagnose(true, true, true, &[]), None);
+        let diagnosis = |same_process, fresh, changed_env, culprits: &[&str]| {
+            diagnose(same_process, fresh, changed_env, culprits).unwrap()
+        };
+        assert!(diagnosis(false, true, true, &[]).contains("persists between runs in one process"));
+        assert!(diagnosis(true, true, false, &["PATH"]).ends_with("its environment: PATH"));
+        assert!(diagnosis(true, false, false, &[]).contains("differ between processes"));
+        assert!(diagnosis(false, false, false, &[]).contains("every run differs"));
     }
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn everything_around_the_process_is_different_there() {
-        let folder = tempfile::tempdir().unwrap();
-        let around = |varied: &[(Varied, &str)]| {
+    fn all_environment_factors_are_changed() {
+        let dir = tempfile::tempdir().unwrap();
+        let observe = |varied: &[(EnvFactor, &str)]| {
             let mut command = Command::new("/bin/sh");
             command.args(["-c", "pwd; echo \"$HOME|$PATH|$LC_ALL|$SCHISM_LOG\"; /bin/date +%z; /usr/bin/nproc"]);
-            let output = vary(varied, command, folder.path(), |mut command| command.output());
+            let output = with_changed_env(varied, command, dir.path(), |mut command| command.output());
             String::from_utf8(output.unwrap().stdout).unwrap().lines().map(String::from).collect::<Vec<_>>()
         };
-        let (here, there) = (around(&[]), around(&VARIED));
-        for (here, there) in here.iter().zip(&there).take(3) {
-            assert_ne!(here, there);
+        let (original, changed) = (observe(&[]), observe(&ENV_FACTORS));
+        for (original, changed) in original.iter().zip(&changed).take(3) {
+            assert_ne!(original, changed);
         }
-        assert_eq!(there[3], "1");
-        assert_eq!(there[1], format!("{0}|{0}|tr_TR.UTF-8|debug", folder.path().display()));
+        assert_eq!(changed[3], "1");
+        assert_eq!(changed[1], format!("{0}|{0}|tr_TR.UTF-8|debug", dir.path().display()));
     }
 }

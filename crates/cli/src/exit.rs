@@ -1,124 +1,125 @@
-//! Exit codes, and errors that carry one.
+//! Exit codes and the errors that map to them.
 
 use super::warn::warn;
 use schism::run::{RunError, Verdict};
 use schism::scenario::ScenarioError;
-use schism_viewer::style::{WIDTH, wrap};
+use schism_viewer::style::{LINE_WIDTH, wrap};
 use std::fmt;
 use std::process::ExitCode;
 
-/// How the command ended; the numbers are public API.
+/// The exit status of a command. The numeric codes are part of the public API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Exit {
-    /// As expected.
+pub enum CommandStatus {
+    /// The result was as expected.
     Expected = 0,
-    /// A violation: safety, or liveness where it is required; in `compare`, anything unexpected.
+    /// A safety violation, or a liveness violation where liveness is required. For `compare`, any unexpected result.
     Violation = 1,
-    /// The run proves nothing.
+    /// The run was inconclusive.
     Inconclusive = 2,
-    /// The command line is wrong.
+    /// The arguments are invalid.
     Usage = 64,
-    /// An input file is wrong.
+    /// An input file is invalid.
     Input = 65,
-    /// Nondeterminism, or a fault of the harness.
+    /// Nondeterminism or an internal error.
     Harness = 70,
 }
 
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> ExitCode {
+impl From<CommandStatus> for ExitCode {
+    fn from(exit: CommandStatus) -> ExitCode {
         ExitCode::from(exit as u8)
     }
 }
 
-impl From<Verdict> for Exit {
-    fn from(verdict: Verdict) -> Exit {
+impl From<Verdict> for CommandStatus {
+    fn from(verdict: Verdict) -> CommandStatus {
         match verdict {
-            Verdict::Pass => Exit::Expected,
-            Verdict::Violation => Exit::Violation,
-            Verdict::Inconclusive => Exit::Inconclusive,
+            Verdict::Pass => CommandStatus::Expected,
+            Verdict::Violation => CommandStatus::Violation,
+            Verdict::Inconclusive => CommandStatus::Inconclusive,
         }
     }
 }
 
-/// Why a command could not do its work.
-pub enum Failure {
-    /// The arguments do not fit together.
+/// An error that prevents a command from completing.
+pub enum CliError {
+    /// The arguments are invalid or conflict.
     Usage(String),
-    /// A scenario or recording cannot be used; shown with the place in the file where there is one.
+    /// A scenario or recording is invalid. The message includes the location in the file, if known.
     Input(String),
-    /// The harness failed: it cannot run, or is not deterministic.
+    /// The harness cannot run or is not deterministic.
     Harness(String),
-    /// The reader of an output file has gone (`--out /dev/stdout | head`), which is no error.
-    Closed,
+    /// The reader of an output pipe has closed it (`--out /dev/stdout | head`). This is not reported as an error.
+    PipeClosed,
 }
 
-impl Failure {
-    /// An input file that is wrong in a way that has no line.
-    pub fn input(text: impl fmt::Display) -> Failure {
-        Failure::Input(text.to_string())
+impl CliError {
+    /// Creates an input error that has no location.
+    pub fn input(text: impl fmt::Display) -> CliError {
+        CliError::Input(text.to_string())
     }
 
-    /// The exit code.
-    pub fn exit(&self) -> Exit {
+    /// Returns the exit status for this error.
+    pub fn status(&self) -> CommandStatus {
         match self {
-            Failure::Usage(_) => Exit::Usage,
-            Failure::Input(_) => Exit::Input,
-            Failure::Harness(_) => Exit::Harness,
-            Failure::Closed => Exit::Expected,
+            CliError::Usage(_) => CommandStatus::Usage,
+            CliError::Input(_) => CommandStatus::Input,
+            CliError::Harness(_) => CommandStatus::Harness,
+            CliError::PipeClosed => CommandStatus::Expected,
         }
     }
 
-    /// What is wrong, as plain text.
+    /// Converts the error to a plain-text message.
     pub fn into_text(self) -> String {
         match self {
-            Failure::Usage(text) | Failure::Harness(text) => text,
-            // The line of the file is beside it.
-            Failure::Input(text) => text.lines().filter(|line| !is_shown_line(line)).collect::<Vec<_>>().join("; "),
-            Failure::Closed => String::new(),
+            CliError::Usage(text) | CliError::Harness(text) => text,
+            // Omit the source excerpt.
+            CliError::Input(text) => text.lines().filter(|line| !is_excerpt_line(line)).collect::<Vec<_>>().join("; "),
+            CliError::PipeClosed => String::new(),
         }
     }
 
-    /// Says on stderr what is wrong.
+    /// Prints the error to stderr.
     pub fn print(self) {
         match self {
-            Failure::Usage(text) | Failure::Harness(text) => warn(&format!("error: {text}")),
-            Failure::Input(text) => {
+            CliError::Usage(text) | CliError::Harness(text) => warn(&format!("error: {text}")),
+            CliError::Input(text) => {
                 let lines = format!("error: {text}");
-                let wrapped =
-                    lines.lines().map(|line| if is_shown_line(line) { line.into() } else { wrap(line, WIDTH, 2) });
+                let wrapped = lines
+                    .lines()
+                    .map(|line| if is_excerpt_line(line) { line.into() } else { wrap(line, LINE_WIDTH, 2) });
                 warn(&wrapped.collect::<Vec<String>>().join("\n"));
             }
-            Failure::Closed => {}
+            CliError::PipeClosed => {}
         }
     }
 }
 
-/// Whether a line of an error shows a line of the file, or marks a place in it.
-fn is_shown_line(line: &str) -> bool {
+/// Returns `true` if a line of an error message is part of a source excerpt.
+fn is_excerpt_line(line: &str) -> bool {
     line.split_once(" | ").is_some_and(|(number, _)| number.trim().bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-impl From<ScenarioError> for Failure {
-    fn from(error: ScenarioError) -> Failure {
-        Failure::Input(error.plain())
+impl From<ScenarioError> for CliError {
+    fn from(error: ScenarioError) -> CliError {
+        CliError::Input(error.to_plain_text())
     }
 }
 
-impl From<std::io::Error> for Failure {
-    fn from(error: std::io::Error) -> Failure {
+impl From<std::io::Error> for CliError {
+    fn from(error: std::io::Error) -> CliError {
         match error.kind() {
-            std::io::ErrorKind::BrokenPipe => Failure::Closed,
-            _ => Failure::Harness(error.to_string()),
+            std::io::ErrorKind::BrokenPipe => CliError::PipeClosed,
+            _ => CliError::Harness(error.to_string()),
         }
     }
 }
 
-impl From<RunError> for Failure {
-    fn from(error: RunError) -> Failure {
+impl From<RunError> for CliError {
+    fn from(error: RunError) -> CliError {
         match error {
-            RunError::Broken(why) => Failure::Harness(why),
-            // A run is refused because of what its scenario asks for; a fault of the harness panics.
-            error => Failure::input(error),
+            RunError::ExternalFailure(message) => CliError::Harness(message),
+            // Other run errors are caused by the scenario; internal errors panic instead.
+            error => CliError::input(error),
         }
     }
 }

@@ -1,116 +1,118 @@
-//! `schism export`: a history in a form that other checkers read, so that they can check us; or a run for viewers
-//! of traces.
+//! `schism export`: writes a history in the format of another checker, for cross-checking, or a run in the format of a
+//! trace viewer.
 
-use super::exit::{Exit, Failure};
-use super::histories::{Reading, refused};
+use super::exit::{CliError, CommandStatus};
+use super::history_input::{HistoryInputArgs, history_error};
 use super::terminal::Terminal;
-use super::{OneSeed, SimArg, Which, load, parse_system};
-use crate::report::perfetto::perfetto;
-use crate::report::shiviz::shiviz;
+use super::{SeedArg, SimArg, SystemArg, load_scenario, parse_system};
+use crate::report::perfetto::to_perfetto;
+use crate::report::shiviz::to_shiviz;
 use clap::{Args, ValueEnum};
-use schism::history::Columns;
-use schism::history::formats::{self, Content, FormatError};
-use schism::report::file::write_whole;
+use schism::history::ColumnarHistory;
+use schism::history::formats::{self, FormatError, ParsedHistory};
+use schism::report::atomic_file::write_atomic;
 use schism::run::System;
-use schism::run::{Options, Run, run, subject};
+use schism::run::{CompletedRun, RunOptions, create_target, run};
 use std::path::PathBuf;
 
 /// Arguments of `schism export`.
 #[derive(Args)]
-pub(crate) struct Export {
-    /// A history to convert; with --system, a scenario to run instead.
+pub(crate) struct ExportArgs {
+    /// History file to convert or, with --system, scenario to run.
     source: String,
-    /// The form to write.
+    /// Output format.
     #[arg(long, value_enum)]
-    to: To,
-    /// Run the scenario with this system, and export what its clients saw. The file of a recorded run needs none.
-    #[arg(long, value_parser = parse_system, conflicts_with_all = ["input", "input_limit"])]
+    to: ExportFormat,
+    /// Run the scenario with this system and export the result. Not needed for a recording.
+    #[arg(long, value_parser = parse_system, conflicts_with_all = ["input_format", "input_limit"])]
     system: Option<System>,
     #[command(flatten)]
-    seed: OneSeed,
+    seed: SeedArg,
     #[command(flatten)]
     sim: SimArg,
     #[command(flatten)]
-    reading: Reading,
+    input: HistoryInputArgs,
     /// Write to this file [default: standard output].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
-/// The forms that can be written.
+/// An export format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum To {
+enum ExportFormat {
     /// Jepsen's EDN events with independent keys.
     Jepsen,
     /// Porcupine's operations as JSON.
     Porcupine,
-    /// JSON lines, as `schism check` reads them.
+    /// JSON lines, as read by `schism check`.
     Json,
-    /// The whole run as a Chrome trace, for ui.perfetto.dev; needs --system.
+    /// The entire run as a Chrome trace, for ui.perfetto.dev; requires --system.
     Perfetto,
-    /// The whole run as a log with vector clocks, for ShiViz; needs --system.
+    /// The entire run as a log with vector clocks, for ShiViz; requires --system.
     Shiviz,
 }
 
-impl To {
-    /// Whether it is what clients asked and were answered, and not the whole run.
+impl ExportFormat {
+    /// Returns `true` if the format holds only the client history, not the entire run.
     fn is_history(self) -> bool {
-        matches!(self, To::Jepsen | To::Porcupine | To::Json)
+        matches!(self, ExportFormat::Jepsen | ExportFormat::Porcupine | ExportFormat::Json)
     }
 }
 
-impl Export {
-    /// Writes the history.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl ExportArgs {
+    /// Writes the history or run in the requested format.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let scenario = match self.system {
-            Some(_) => Some(load(&self.source)?),
+            Some(_) => Some(load_scenario(&self.source)?),
             None if self.source.ends_with(".toml") => {
-                Some(load(&self.source)?).filter(|scenario| scenario.explicit.is_some())
+                Some(load_scenario(&self.source)?).filter(|scenario| scenario.explicit.is_some())
             }
             None => None,
         };
-        let made = scenario.map(|scenario| {
-            let which = Which { system: self.system };
-            let (system, seed) = (which.or_that_of(&scenario)?, self.seed.or_that_of(&scenario));
+        let simulated = scenario.map(|scenario| {
+            let system_arg = SystemArg { system: self.system };
+            let (system, seed) = (system_arg.resolve(&scenario)?, self.seed.resolve(&scenario));
             let scenario = self.sim.apply(scenario, &[system])?;
-            // The script's reads and writes only stand for what the clients of another service ask.
-            if self.to.is_history() && subject(&scenario, system, seed).object.is_some() {
-                return Err(Failure::Usage(format!(
-                    "{system} is no key-value store, and histories are written of such stores only: `run` judges what its clients \
-                     were answered, and --to perfetto or shiviz writes the whole run"
+            // For other services, the script's reads and writes are only placeholders for the actual operations.
+            if self.to.is_history() && create_target(&scenario, system, seed).checker.is_some() {
+                return Err(CliError::Usage(format!(
+                    "{system} is not a key-value store, so its history cannot be exported; use `run` to check \
+                     it, or --to perfetto or --to shiviz to export the entire run"
                 )));
             }
-            Ok::<_, Failure>(run(&scenario, system, seed, &Options::default())?)
+            Ok::<_, CliError>(run(&scenario, system, seed, &RunOptions::default())?)
         });
-        let made = made.transpose()?;
-        let columns = || match &made {
-            Some(run) => Ok(Columns::from(&run.history)),
-            // Nothing is judged here.
-            None => match self.reading.read(&self.source, terminal)? {
-                Content::Register(columns) => Ok(columns),
-                Content::Events(history) => history.into_register(true).map_err(|FormatError { line, reason }| {
-                    let reason = format!("{reason}; only histories of registers can be converted");
-                    refused(&self.source, FormatError { line, reason })
-                }),
+        let simulated = simulated.transpose()?;
+        let columns = || match &simulated {
+            Some(run) => Ok(ColumnarHistory::from(&run.history)),
+            // The history is only converted, not checked.
+            None => match self.input.read(&self.source, terminal)? {
+                ParsedHistory::Register(columns) => Ok(columns),
+                ParsedHistory::Events(history) => {
+                    history.into_register(true).map_err(|FormatError { line, reason }| {
+                        let reason = format!("{reason}; only register histories can be converted");
+                        history_error(&self.source, FormatError { line, reason })
+                    })
+                }
             },
         };
-        let of_run = |form: fn(&Run) -> String| {
-            let run = made.as_ref();
-            run.map(form).ok_or_else(|| {
-                Failure::Usage("this form shows a run: name the file of one, or a scenario and --system".into())
+        let export_run = |format: fn(&CompletedRun) -> String| {
+            let run = simulated.as_ref();
+            run.map(format).ok_or_else(|| {
+                CliError::Usage("this format requires a run; give a recording, or a scenario and --system".into())
             })
         };
         let text = match self.to {
-            To::Jepsen => formats::write_jepsen(&columns()?),
-            To::Porcupine => formats::write_porcupine(&columns()?),
-            To::Json => formats::write_json(&columns()?),
-            To::Perfetto => of_run(perfetto)?,
-            To::Shiviz => of_run(|run| shiviz(&run.trace))?,
+            ExportFormat::Jepsen => formats::write_jepsen(&columns()?),
+            ExportFormat::Porcupine => formats::write_porcupine(&columns()?),
+            ExportFormat::Json => formats::write_json(&columns()?),
+            ExportFormat::Perfetto => export_run(to_perfetto)?,
+            ExportFormat::Shiviz => export_run(|run| to_shiviz(&run.trace))?,
         };
         match &self.out {
-            Some(path) => write_whole(path, text)?,
+            Some(path) => write_atomic(path, text)?,
             None => terminal.print(&text)?,
         }
-        Ok(Exit::Expected)
+        Ok(CommandStatus::Expected)
     }
 }

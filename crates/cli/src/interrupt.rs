@@ -1,37 +1,41 @@
-//! Ctrl-C and SIGTERM: the first stops the work in good order, the second ends it at once.
+//! Handles Ctrl-C and SIGTERM. The first signal requests a graceful stop, and the second exits immediately.
 
-use super::exit::Failure;
+use super::exit::CliError;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether the user, or the system, has asked to stop.
-pub struct Interrupt(Arc<AtomicBool>);
+/// A flag that is set when a stop signal is received.
+pub struct InterruptFlag(Arc<AtomicBool>);
 
-impl Interrupt {
-    /// Listens from now on.
-    pub fn listen() -> Result<Interrupt, Failure> {
-        let asked = Arc::new(AtomicBool::new(false));
+impl InterruptFlag {
+    /// Installs the signal handlers.
+    ///
+    /// # Errors
+    /// Returns an error if a handler cannot be registered.
+    pub fn install() -> Result<InterruptFlag, CliError> {
+        let requested = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM] {
-            // The order matters: the handler that ends the process must look at the flag before the first signal sets
-            // it. The exit code is the shell's for a process that a signal ended.
-            flag::register_conditional_shutdown(signal, 128 + signal, asked.clone())?;
-            flag::register(signal, asked.clone())?;
+            // The order matters: the handler that exits must check the flag before the first signal sets it. The exit
+            // code follows the shell convention for signals.
+            flag::register_conditional_shutdown(signal, 128 + signal, requested.clone())?;
+            flag::register(signal, requested.clone())?;
         }
-        Ok(Interrupt(asked))
+        Ok(InterruptFlag(requested))
     }
 
-    /// Ignores signals that are meant for the parent: a terminal sends Ctrl-C to all processes of a command.
-    pub(crate) fn leave_to_parent() -> Result<(), Failure> {
+    /// Ignores stop signals in a child process. The terminal sends Ctrl-C to the whole process group, and the parent
+    /// handles it.
+    pub(crate) fn ignore_in_child() -> Result<(), CliError> {
         for signal in [SIGINT, SIGTERM] {
             flag::register(signal, Arc::new(AtomicBool::new(false)))?;
         }
         Ok(())
     }
 
-    /// Whether a signal has come.
-    pub fn is_asked(&self) -> bool {
+    /// Returns `true` if a stop signal has been received.
+    pub fn is_set(&self) -> bool {
         self.0.load(Ordering::SeqCst)
     }
 }

@@ -1,13 +1,13 @@
-//! How the seeds of a sweep are kept apart, and whether that makes a difference.
+//! Runs the seeds of a sweep in worker processes and checks that sharing a process does not affect them.
 //!
-//! Several seeds share a child process. A crash of that process costs one seed, which is then named, and memory that
-//! runs leave behind is freed when the process ends. A sample of the seeds also runs alone in a fresh process: state
-//! that is kept from run to run shows as a second digest.
+//! Several seeds share a worker. If a worker crashes, only one seed is lost and reported, and leaked memory is freed
+//! when a worker exits. A sample of the seeds also runs alone in a fresh process, so that state which persists between
+//! runs shows up as a different digest.
 
 use super::warn::warn;
-use super::worker::{self, Reply, Request, Setup};
-use schism::rng::seeds::Seeds;
-use schism::run::{Options, Outcome, System};
+use super::worker::{self, SeedRequest, SeedResponse, WorkerSetup};
+use schism::rng::seeds::SeedRange;
+use schism::run::{RunOptions, RunOutcome, System};
 use schism::scenario::Scenario;
 use schism::sweep::pool::WorkerPool;
 use schism::sweep::worker::WorkerError;
@@ -15,78 +15,80 @@ use schism::trace::digest::Digest;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// After so many recorded failures, later ones are named by their seed alone: each file holds a whole script.
-pub(crate) const FILES: usize = 100;
+/// The maximum number of failures to record. Each recording holds a full script, so later failures are reported by seed
+/// only.
+pub(crate) const MAX_RECORDINGS: usize = 100;
 
-/// Where seeds run.
+/// The process in which seeds run.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
-    /// This many, one after the other, in each child process.
-    Beside(u64),
-    /// All in this process.
-    Here,
+pub(crate) enum IsolationMode {
+    /// Worker processes, each of which runs this many seeds in sequence.
+    Workers(u64),
+    /// The current process.
+    InProcess,
 }
 
-/// What one seed yields.
-pub(crate) struct Done {
-    /// Its outcome.
-    pub outcome: Outcome,
-    /// The outcome as a line of a log.
+/// The result of one seed.
+pub(crate) struct CompletedSeed {
+    /// The outcome of the run.
+    pub outcome: RunOutcome,
+    /// The outcome serialized as a log line.
     pub line: String,
-    /// The run in explicit form, where it may be needed.
+    /// The recording of the run, if it may be needed.
     pub recording: Option<String>,
-    /// For a seed of the sample: whether its other run was the same, and if not, how they differ.
-    pub compared: Option<Result<(), String>>,
+    /// For a sampled seed, the result of the determinism check, with a description of any difference.
+    pub determinism: Option<Result<(), String>>,
 }
 
-/// Why a seed yields nothing.
-pub(crate) enum NoRun {
-    /// The harness refused, or panicked.
+/// The reason why a seed produced no outcome.
+pub(crate) enum SeedError {
+    /// The harness returned an error or panicked.
     Refused(String),
-    /// Its process died.
-    Died(String),
-    /// It overran the watchdog.
-    Hung,
+    /// The worker process crashed.
+    Crashed(String),
+    /// The seed exceeded its wall-clock timeout.
+    TimedOut,
 }
 
-/// Runs seeds.
-pub(crate) struct Isolation {
+/// A runner for the seeds of one sweep.
+pub(crate) struct SeedRunner {
     scenario: Scenario,
     system: System,
-    options: Options,
+    options: RunOptions,
     /// Whether violations are recorded.
     record: bool,
-    place: Place,
+    mode: IsolationMode,
     /// The seeds that are run twice.
-    sample: Sample,
-    /// How many recordings have been written.
+    sample: DeterminismSample,
+    /// The number of recordings written so far.
     pub recorded: AtomicUsize,
     workers: WorkerPool,
 }
 
-/// Seeds spread evenly over a sweep; the last is always one of them, so that others have run before.
+/// The seeds that are run twice to check determinism. They are spread evenly and include the last seed, so that other
+/// seeds have run before it.
 #[derive(Clone, Copy)]
-pub(crate) enum Sample {
-    /// So many of these.
-    Of(Seeds, u64),
-    /// One in so many, in a sweep whose last seed is not known.
+pub(crate) enum DeterminismSample {
+    /// A fixed number of the given seeds.
+    Count(SeedRange, u64),
+    /// Every nth seed, for an unbounded sweep.
     Every(u64),
 }
 
-impl Sample {
-    /// What a sweep without a last seed takes.
-    pub(crate) const EVERY_FIFTIETH: Sample = Sample::Every(50);
+impl DeterminismSample {
+    /// The default for an unbounded sweep.
+    pub(crate) const EVERY_FIFTIETH: DeterminismSample = DeterminismSample::Every(50);
 
-    /// This many of these seeds; by default one, and one more for each fifty, up to five.
-    pub(crate) fn of(seeds: Seeds, count: Option<u64>) -> Sample {
-        let usual = || (1 + seeds.count() / 50).min(5);
-        Sample::Of(seeds, count.unwrap_or_else(usual).min(seeds.count()))
+    /// Samples `count` of `seeds`. The default is one, plus one per 50 seeds, up to five.
+    pub(crate) fn new(seeds: SeedRange, count: Option<u64>) -> DeterminismSample {
+        let default_count = || (1 + seeds.count() / 50).min(5);
+        DeterminismSample::Count(seeds, count.unwrap_or_else(default_count).min(seeds.count()))
     }
 
-    fn holds(&self, seed: u64) -> bool {
+    fn contains(&self, seed: u64) -> bool {
         let (seeds, count) = match self {
-            Sample::Of(seeds, count) => (seeds, count),
-            Sample::Every(period) => return seed % period == period - 1,
+            DeterminismSample::Count(seeds, count) => (seeds, count),
+            DeterminismSample::Every(period) => return seed % period == period - 1,
         };
         let at = u128::from(seed - seeds.iter().start);
         let (all, count) = (u128::from(seeds.count()), u128::from(*count));
@@ -94,67 +96,67 @@ impl Sample {
     }
 }
 
-impl Isolation {
-    /// Runs seeds of a scenario with a system in processes with a limit of memory, and of time for each seed.
+impl SeedRunner {
+    /// Creates a runner whose workers have a memory limit and a timeout per seed.
     pub(crate) fn new(
         scenario: &Scenario,
-        (system, options): (System, Options),
-        (place, sample): (Place, Sample),
+        (system, options): (System, RunOptions),
+        (mode, sample): (IsolationMode, DeterminismSample),
         record: bool,
-        (watchdog, memory_mb): (Duration, u64),
-    ) -> Isolation {
-        let setup = Setup::new(scenario, system, &options, Some(memory_mb));
+        (seed_timeout, memory_mb): (Duration, u64),
+    ) -> SeedRunner {
+        let setup = WorkerSetup::new(scenario, system, &options, Some(memory_mb));
         let spawn = move || setup.spawn(worker::command(), |line| warn(line.trim_end()));
-        let workers = WorkerPool::new(spawn, if let Place::Beside(seeds) = place { seeds } else { 1 }, watchdog);
+        let workers =
+            WorkerPool::new(spawn, if let IsolationMode::Workers(seeds) = mode { seeds } else { 1 }, seed_timeout);
         let recorded = AtomicUsize::new(0);
-        Isolation { scenario: scenario.clone(), system, options, record, place, sample, recorded, workers }
+        SeedRunner { scenario: scenario.clone(), system, options, record, mode, sample, recorded, workers }
     }
 
-    /// Runs a seed; twice, if it is in the sample.
-    pub(crate) fn run(&self, seed: u64) -> Result<Done, NoRun> {
-        let record = self.record && self.recorded.load(Ordering::Relaxed) < FILES;
-        let request = |seed| Request { seed, ..Request::default() };
-        let first = Request { record, ..request(seed) };
-        let mut done = read(match self.place {
-            Place::Here => Ok(first.run(&self.scenario, self.system, &self.options)),
-            Place::Beside(_) => self.workers.call(&first),
+    /// Runs a seed, and repeats it if it is in the determinism sample.
+    pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, SeedError> {
+        let record = self.record && self.recorded.load(Ordering::Relaxed) < MAX_RECORDINGS;
+        let request = |seed| SeedRequest { seed, ..SeedRequest::default() };
+        let first = SeedRequest { record, ..request(seed) };
+        let mut done = parse_reply(match self.mode {
+            IsolationMode::InProcess => Ok(first.run(&self.scenario, self.system, &self.options)),
+            IsolationMode::Workers(_) => self.workers.call(&first),
         })?;
-        if self.sample.holds(seed) {
-            // One of the two runs is alone in its process, and the other is not.
-            let before = (self.place == Place::Beside(1)).then(|| request(seed.wrapping_add(1)));
-            let other = read(self.workers.repeat(before.as_ref(), &request(seed)));
-            done.compared = Some(self.compare(done.outcome.digest, other));
+        if self.sample.contains(seed) {
+            // One of the two runs must be alone in its process, and the other must not.
+            let before = (self.mode == IsolationMode::Workers(1)).then(|| request(seed.wrapping_add(1)));
+            let other = parse_reply(self.workers.call_in_new_worker(before.as_ref(), &request(seed)));
+            done.determinism = Some(self.compare(done.outcome.digest, other));
         }
         Ok(done)
     }
 
     /// Compares the two runs of a seed.
-    fn compare(&self, digest: Digest, other: Result<Done, NoRun>) -> Result<(), String> {
+    fn compare(&self, digest: Digest, other: Result<CompletedSeed, SeedError>) -> Result<(), String> {
         let other = match other {
             Ok(other) if other.outcome.digest == digest => return Ok(()),
             Ok(other) => format!("digest {}", other.outcome.digest),
-            Err(NoRun::Refused(why) | NoRun::Died(why)) => why,
-            Err(NoRun::Hung) => "it hung".into(),
+            Err(SeedError::Refused(reason) | SeedError::Crashed(reason)) => reason,
+            Err(SeedError::TimedOut) => "timed out".into(),
         };
         let digest = format!("digest {digest}");
-        let (alone, after) = if self.place == Place::Beside(1) { (digest, other) } else { (other, digest) };
+        let (alone, after) = if self.mode == IsolationMode::Workers(1) { (digest, other) } else { (other, digest) };
         Err(format!(
-            "not deterministic: alone in a process: {alone}; after other seeds in one process: {after}. Something is kept \
-             from run to run: a static, a thread-local, a counter of the process"
+            "not deterministic: alone in a process: {alone}; after other seeds in one process: {after}. State \
+             persists between runs: look for a static, a thread-local or a process-wide counter"
         ))
     }
 }
 
-/// Interprets the reply of a worker.
-fn read(reply: Result<Result<Reply, String>, WorkerError>) -> Result<Done, NoRun> {
-    let no_run = |error| match error {
-        WorkerError::TimedOut => NoRun::Hung,
-        WorkerError::Died { .. } => NoRun::Died(error.to_string()),
-        _ => NoRun::Refused(error.to_string()),
+fn parse_reply(reply: Result<Result<SeedResponse, String>, WorkerError>) -> Result<CompletedSeed, SeedError> {
+    let seed_error = |error| match error {
+        WorkerError::TimedOut => SeedError::TimedOut,
+        WorkerError::Exited { .. } => SeedError::Crashed(error.to_string()),
+        _ => SeedError::Refused(error.to_string()),
     };
-    let Reply { outcome: line, recording, .. } = reply.map_err(no_run)?.map_err(NoRun::Refused)?;
-    let outcome = serde_json::from_str(&line).map_err(|error| no_run(error.into()))?;
-    Ok(Done { outcome, line, recording, compared: None })
+    let SeedResponse { outcome: line, recording, .. } = reply.map_err(seed_error)?.map_err(SeedError::Refused)?;
+    let outcome = serde_json::from_str(&line).map_err(|error| seed_error(error.into()))?;
+    Ok(CompletedSeed { outcome, line, recording, determinism: None })
 }
 
 #[cfg(test)]
@@ -162,11 +164,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sample_is_spread_evenly_and_ends_with_the_last_seed() {
+    fn sample_is_evenly_spread_and_includes_last_seed() {
         let chosen = |seeds: &str, count| -> Vec<u64> {
-            let seeds: Seeds = seeds.parse().unwrap();
-            let sample = Sample::of(seeds, count);
-            seeds.iter().filter(|seed| sample.holds(*seed)).collect()
+            let seeds: SeedRange = seeds.parse().unwrap();
+            let sample = DeterminismSample::new(seeds, count);
+            seeds.iter().filter(|seed| sample.contains(*seed)).collect()
         };
         assert_eq!(chosen("10..16", None), [15]);
         assert_eq!(chosen("100", None), [33, 66, 99]);
@@ -175,16 +177,20 @@ mod tests {
         assert_eq!(chosen("4", Some(0)), [0; 0]);
     }
 
-    /// A worker that answers each seed with a digest that counts the runs of its process.
+    /// Returns a runner with a fake worker. If `leaks` is set, its digest counts the runs in its process.
     #[cfg(unix)]
-    fn leaky(place: Place, leaks: bool) -> Isolation {
+    fn fake_runner(mode: IsolationMode, leaks: bool) -> SeedRunner {
         let scenario = schism::scenario::load("split-brain").unwrap();
-        let mut outcome = schism::run::run(&scenario, System::RAFT, 0, &Options::default()).unwrap().outcome;
+        let mut outcome = schism::run::run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap().outcome;
         outcome.digest = Digest(0);
-        let answer = Reply { outcome: schism::report::json::outcome(&outcome), recording: None, trace: None };
-        let answer = serde_json::to_string(&Ok::<_, String>(answer)).unwrap();
+        let reply = SeedResponse {
+            outcome: schism::report::json_lines::outcome_to_json_line(&outcome),
+            recording: None,
+            trace: None,
+        };
+        let reply = serde_json::to_string(&Ok::<_, String>(reply)).unwrap();
         let digest = Digest(0).to_string();
-        let (before, after) = answer.split_once(&digest).unwrap();
+        let (before, after) = reply.split_once(&digest).unwrap();
         let count = if leaks { "$((n+1))" } else { "1" };
         let script =
             format!("n=0; while read seed; do n={count}; printf '%s%032d%s\\n' \"$BEFORE\" $n \"$AFTER\"; done");
@@ -192,29 +198,29 @@ mod tests {
         let spawn = move || {
             let mut command = std::process::Command::new("sh");
             command.args(["-c", &script]).env("BEFORE", &before).env("AFTER", &after);
-            schism::sweep::worker::Worker::spawn(command, |_| ())
+            schism::sweep::worker::WorkerProcess::spawn(command, |_| ())
         };
-        let sample = Sample::of(Seeds::first(6), None);
+        let sample = DeterminismSample::new(SeedRange::first(6), None);
         let limits = (Duration::from_secs(60), 4096);
-        let isolation = Isolation::new(&scenario, (System::RAFT, Options::default()), (place, sample), false, limits);
-        let Place::Beside(seeds) = place else { panic!("only workers can be replaced by a script") };
-        Isolation { workers: WorkerPool::new(spawn, seeds, limits.0), ..isolation }
+        let runner = SeedRunner::new(&scenario, (System::RAFT, RunOptions::default()), (mode, sample), false, limits);
+        let IsolationMode::Workers(seeds) = mode else { panic!("only workers can be replaced by a script") };
+        SeedRunner { workers: WorkerPool::new(spawn, seeds, limits.0), ..runner }
     }
 
     #[cfg(unix)]
     #[test]
-    fn a_counter_that_leaks_between_runs_shows_wherever_the_seeds_run() {
-        for place in [Place::Beside(1), Place::Beside(50)] {
+    fn leaked_counter_is_detected_for_any_worker_size() {
+        for mode in [IsolationMode::Workers(1), IsolationMode::Workers(50)] {
             for leaks in [false, true] {
-                let isolation = leaky(place, leaks);
-                let compared =
-                    (0..6).filter_map(|seed| isolation.run(seed).unwrap_or_else(|_| panic!("it ran")).compared);
+                let runner = fake_runner(mode, leaks);
+                let compared = (0..6)
+                    .filter_map(|seed| runner.run(seed).unwrap_or_else(|_| panic!("the seed should run")).determinism);
                 let compared: Vec<_> = compared.collect();
                 assert_eq!(compared.len(), 1);
                 assert_eq!(compared[0].is_err(), leaks);
-                if let Err(why) = &compared[0] {
+                if let Err(message) = &compared[0] {
                     let alone = "alone in a process: digest 00000000000000000000000000000001; after other";
-                    assert!(why.contains(alone) && why.matches("digest 0").count() == 2, "{why}");
+                    assert!(message.contains(alone) && message.matches("digest 0").count() == 2, "{message}");
                 }
             }
         }

@@ -1,6 +1,6 @@
-//! The command line: arguments, exit codes, progress. One file per command.
+//! The `schism` command line: argument parsing, exit codes and progress output, with one module per subcommand.
 //!
-//! [`main`] is the whole command. A crate that adds commands or systems has a `main` of a few lines:
+//! [`main`] runs the entire command. A crate that adds subcommands or systems needs only a short `main`:
 //!
 //! ```no_run
 //! use clap::{Args, Subcommand};
@@ -30,170 +30,178 @@
 
 #[cfg(not(any(tokio_unstable, doc)))]
 compile_error!(
-    "schism must be built with `--cfg tokio_unstable`, or no seed replays. The repository's .cargo/config.toml sets it, \
-     but a RUSTFLAGS variable or a config of your own replaces that: add `--cfg tokio_unstable` there. \
-     Outside the repository: RUSTFLAGS=--cfg=tokio_unstable cargo install schism-cli"
+    "schism must be built with `--cfg tokio_unstable`, or seeds do not replay. The repository's \
+     .cargo/config.toml sets it, but RUSTFLAGS or your own config overrides that, so add `--cfg tokio_unstable` \
+     there. Outside the repository, run: RUSTFLAGS=--cfg=tokio_unstable cargo install schism-cli"
 );
 
 mod campaign;
 mod check;
+mod ci_reports;
 mod compare;
 mod determinism;
-mod elsewhere;
 mod exit;
 mod export;
-mod extent;
-mod findings;
+mod external_commands;
 #[cfg(test)]
 mod fixture;
-mod histories;
+mod history_input;
 pub mod interrupt;
 mod isolation;
 mod list;
+mod log_writer;
 mod merge;
-mod one_seed;
 pub mod recordings;
 mod replay;
-mod replays;
+mod replay_batch;
 pub mod report;
-mod reports;
 mod run;
-mod show;
+mod run_output;
+mod seed_arg;
+mod seed_results;
 mod shrink;
 mod sweep;
-mod sweep_log;
+mod sweep_limits;
 mod terminal;
-pub mod unwritten;
 pub mod warn;
 mod worker;
+pub mod write_errors;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use schism::run::{Options, Simulator, System, subject};
-use schism::scenario::suggest::allowed;
-use schism::scenario::{Scenario, SubjectProgram};
-use schism_viewer::style::hang;
+use schism::run::{RunOptions, Simulator, System, create_target};
+use schism::scenario::suggest::allowed_names_help;
+use schism::scenario::{NodeProgram, Scenario};
+use schism_viewer::style::wrap_with_prefix;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
-pub use compare::exit as comparison_exit;
-pub use elsewhere::Elsewhere;
-pub use exit::{Exit, Failure};
-pub use one_seed::OneSeed;
+pub use compare::exit_status as comparison_exit;
+pub use exit::{CliError, CommandStatus};
+pub use external_commands::ExternalCommand;
+pub use seed_arg::SeedArg;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]
-pub use worker::bound_memory;
+pub use worker::limit_memory;
 
-/// Commands that another crate adds.
-pub trait More: Subcommand {
-    /// Does what was asked for.
+/// Subcommands that another crate adds to the command line.
+pub trait CliExtension: Subcommand {
+    /// Runs the subcommand.
     ///
     /// # Errors
-    /// Each with its exit code.
-    fn run(self, terminal: &mut Terminal) -> Result<Exit, Failure>;
+    /// Returns an error if the subcommand fails. The error determines the exit code.
+    fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError>;
 }
 
-/// A consensus testbed and a classroom of network failures: one seed, two systems, one verdict.
+/// A deterministic testbed for consensus and replication under network failures.
 #[derive(Parser)]
-#[command(name = "schism", version, max_term_width = schism_viewer::style::WIDTH)]
-#[command(after_help = format!("{AFTER_HELP}\n{}", elsewhere::programs()))]
-struct Cli<M: More> {
+#[command(name = "schism", version, max_term_width = schism_viewer::style::LINE_WIDTH)]
+#[command(after_help = format!("{AFTER_HELP}\n{}", external_commands::programs_help()))]
+struct Cli<M: CliExtension> {
     #[command(subcommand)]
     command: Command<M>,
     #[command(flatten)]
-    output: Output,
+    output: OutputArgs,
 }
 
 const AFTER_HELP: &str = "\
-Seeds: decimal, 0x hex, or a 40-digit git SHA. Ranges: 0..500 (500 excluded), a
-count, or 17+500.
-Exit codes: 0 as expected, 1 a violation, 2 inconclusive, 64 usage, 65 bad input
-file, 70 nondeterminism or a fault of the harness.
-SCHISM_LOG=info (or a filter such as openraft=debug) writes logs to stderr;
-NO_COLOR turns colour off.";
+Seeds are decimal, 0x hex, or a 40-digit git SHA. Seed ranges are 0..500 (500
+excluded), a count, or 17+500.
+Exit codes: 0 as expected, 1 violation, 2 inconclusive, 64 usage error, 65
+invalid input file, 70 nondeterminism or internal error.
+Set SCHISM_LOG=info (or a filter such as openraft=debug) to log to stderr, and
+NO_COLOR to disable colour.";
 
 #[derive(Subcommand)]
-enum Command<M: More> {
-    /// Show the scenarios, or the story of one.
-    List(list::List),
-    /// Run one system under one seed.
-    Run(run::RunOne),
-    /// Run several systems under the same faults and the same clients, side by side.
-    Compare(compare::Compare),
-    /// Run one system under many seeds, on all cores.
+enum Command<M: CliExtension> {
+    /// List the scenarios and systems, or describe one scenario.
+    #[command(after_help = "Examples:\n  schism list\n  schism list split-brain")]
+    ListArgs(list::ListArgs),
+    /// Run one system with one seed.
+    #[command(after_help = "Example:\n  schism run split-brain --system raft --seed 7")]
+    Run(run::RunArgs),
+    /// Run several systems with the same faults and workload, and compare the results.
+    #[command(after_help = "Example:\n  schism compare split-brain --systems raft,dual-primary --seed 7")]
+    CompareArgs(compare::CompareArgs),
+    /// Run one system with many seeds in parallel.
+    #[command(after_help = "Example:\n  schism sweep chaos --system raft --seeds 0..100")]
     Sweep(merge::SweepOrMerge),
-    /// Run the seeds that a sweep asks for on standard input; started by the sweep itself.
+    /// Run the seeds requested on standard input (used internally by sweep).
     #[command(hide = true)]
     Worker,
-    /// Run what was recorded again, a file or a folder of them, and say whether it still goes the same way.
-    Replay(replay::Replay),
-    /// Make a failing run as small as it can be while the same check fails.
-    Shrink(shrink::Shrink),
-    /// Say whether histories, of whatever system, are linearizable, and why not.
-    Check(check::Check),
-    /// Write a history in a form that other checkers read.
-    Export(export::Export),
+    /// Replay a recording, or a directory of recordings, and report any divergence.
+    #[command(after_help = "Example:\n  schism replay sims/regressions")]
+    ReplayArgs(replay::ReplayArgs),
+    /// Minimize a failing run while the same check still fails.
+    #[command(after_help = "Example:\n  schism shrink split-brain --system dual-primary --seed 7")]
+    ShrinkArgs(shrink::ShrinkArgs),
+    /// Check histories from any system for linearizability, and explain violations.
+    #[command(after_help = "Example:\n  schism check history.edn --svg violation.svg")]
+    CheckArgs(check::CheckArgs),
+    /// Convert a history to a format that other checkers read.
+    #[command(after_help = "Example:\n  schism export history.jsonl --to jepsen")]
+    ExportArgs(export::ExportArgs),
     #[command(flatten)]
-    More(M),
+    Extension(M),
 }
 
-/// What to print.
+/// Global output options.
 #[derive(Args, Clone, Copy)]
-struct Output {
-    /// Text for people, or JSON lines with the summary last.
-    #[arg(long, global = true, value_enum, default_value_t = Format::Text)]
-    format: Format,
-    /// Print ASCII only, whatever the locale says.
+struct OutputArgs {
+    /// Output format.
+    #[arg(long, global = true, value_enum, default_value_t = OutputFormat::Text)]
+    format: OutputFormat,
+    /// Print only ASCII, regardless of the locale.
     #[arg(long, global = true)]
     ascii: bool,
 }
 
-/// The forms of output.
+/// An output format.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
-    /// For people.
+enum OutputFormat {
+    /// Human-readable text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line, with the summary last.
     Json,
 }
 
-/// A scenario and how to run it.
+/// The arguments that select a scenario and its checker budget.
 #[derive(Args)]
 pub struct ScenarioArgs {
-    /// The name of a scenario (see `schism list`), or the path of a scenario file.
+    /// Name of a built-in scenario (see `schism list`), or path to a scenario file.
     pub scenario: String,
-    /// Budget of the search checker, in steps; when it ends the verdict is inconclusive.
+    /// Step limit for the search checker; the verdict is inconclusive if it is reached.
     #[arg(long, value_name = "STEPS")]
     pub check_steps: Option<u64>,
 }
 
 impl ScenarioArgs {
-    /// Reads it.
+    /// Loads the scenario.
     ///
     /// # Errors
-    /// When there is no such scenario, or the file is not one.
-    pub fn load(&self) -> Result<Scenario, Failure> {
-        load(&self.scenario)
+    /// Returns an error if the scenario does not exist or is invalid.
+    pub fn load(&self) -> Result<Scenario, CliError> {
+        load_scenario(&self.scenario)
     }
 
-    /// The options of a run.
-    pub fn options(&self) -> Options {
-        options(self.check_steps)
+    /// Returns the run options for these arguments.
+    pub fn options(&self) -> RunOptions {
+        run_options(self.check_steps)
     }
 }
 
-/// Loads a scenario by name or path. It may only name systems that exist.
+/// Loads a scenario by name or path.
 ///
 /// # Errors
-/// When there is no such scenario, or the file is not one.
-pub fn load(name_or_path: &str) -> Result<Scenario, Failure> {
-    Ok(schism::scenario::load_for(name_or_path, Some(&System::names()))?)
+/// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
+pub fn load_scenario(name_or_path: &str) -> Result<Scenario, CliError> {
+    Ok(schism::scenario::load_for_systems(name_or_path, Some(&System::names()))?)
 }
 
-/// The options of a run with this budget of the search checker, or the default one.
-pub fn options(check_steps: Option<u64>) -> Options {
-    let mut options = Options::default();
+/// Returns the default run options, with the search checker's step limit set to `check_steps` if given.
+pub fn run_options(check_steps: Option<u64>) -> RunOptions {
+    let mut options = RunOptions::default();
     options.budget.steps = check_steps.unwrap_or(options.budget.steps);
     options
 }
@@ -201,7 +209,7 @@ pub fn options(check_steps: Option<u64>) -> Options {
 /// The `--sim` option.
 #[derive(Args, Clone, Copy)]
 pub(crate) struct SimArg {
-    /// The simulator [default: the one that the file names or was recorded on, or else turmoil].
+    /// Simulator to use [default: the one in the scenario or recording, otherwise turmoil].
     #[arg(long, value_parser = simulator_parser())]
     pub sim: Option<Simulator>,
 }
@@ -214,13 +222,13 @@ impl SimArg {
     /// Sets the simulator of `scenario` for these systems.
     ///
     /// # Errors
-    /// If turmoil is requested for a system that cannot run on it.
-    pub(crate) fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, Failure> {
+    /// Returns an error if turmoil is requested for a system that cannot run on it.
+    pub(crate) fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
         // Whether a cluster can use turmoil does not depend on the seed.
-        let needs_fast = |system: &&System| !subject(&scenario, **system, 0).cluster.runs_on_turmoil();
+        let needs_fast = |system: &&System| !create_target(&scenario, **system, 0).cluster.runs_on_turmoil();
         let simulator = match (self.sim, systems.iter().find(needs_fast)) {
             (Some(Simulator::Turmoil), Some(system)) => {
-                return Err(Failure::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));
+                return Err(CliError::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));
             }
             (Some(simulator), _) => simulator,
             (None, Some(_)) => Simulator::Fast,
@@ -230,112 +238,117 @@ impl SimArg {
     }
 }
 
-/// Which system to run.
+/// The `--system` option.
 #[derive(Args, Clone, Copy)]
-pub struct Which {
-    /// The system to run.
+pub struct SystemArg {
+    /// System to run (see `schism list`).
     #[arg(long, value_parser = parse_system)]
     pub system: Option<System>,
 }
 
-impl Which {
-    /// The system that was named, or that of the recorded run in the scenario's file, or the scenario's own program, or `raft`.
+impl SystemArg {
+    /// Returns the system to run: the one given by `--system`, or else the scenario's recorded system, its external
+    /// program, or `raft`, in that order.
     ///
     /// # Errors
-    /// When there is no such system here, or its program does not start.
-    pub fn or_that_of(self, scenario: &Scenario) -> Result<System, Failure> {
+    /// Returns an error if the system is unknown or its program fails to start.
+    pub fn resolve(self, scenario: &Scenario) -> Result<System, CliError> {
         let system = match (self.system, &scenario.explicit) {
             (Some(system), _) => system,
             (None, Some(explicit)) => recorded_system(&explicit.system)?,
-            (None, None) => program_of(scenario)?.unwrap_or(System::RAFT),
+            (None, None) => scenario_program(scenario)?.unwrap_or(System::RAFT),
         };
-        ready(system)
+        ensure_starts(system)
     }
 }
 
-/// The system that a recorded run names.
-fn recorded_system(name: &str) -> Result<System, Failure> {
-    let unknown =
-        |_| Failure::input(format!("it was recorded with `{name}`, which is no system here{}", elsewhere::systems()));
-    System::named(name).map_err(unknown)
+/// Looks up the system that a recording names.
+fn recorded_system(name: &str) -> Result<System, CliError> {
+    let unknown = |_| {
+        CliError::input(format!("the recording uses the unknown system `{name}`{}", external_commands::systems_hint()))
+    };
+    System::from_trusted_name(name).map_err(unknown)
 }
 
-/// The system, unless it is a program that does not start: then every run would only show that all its nodes crash.
+/// Checks that an external program starts, and returns `system`. Without this check, every run would only report that
+/// all nodes crashed.
 ///
 /// # Errors
-/// When it does not start.
-pub fn ready(system: System) -> Result<System, Failure> {
+/// Returns an error if the system is an external program that fails to start.
+pub fn ensure_starts(system: System) -> Result<System, CliError> {
     match system.program() {
-        Some(program) => (program.starts)().map(|()| system).map_err(|why| Failure::Usage(why.to_string())),
+        Some(program) => (program.check_starts)().map(|()| system).map_err(|error| CliError::Usage(error.to_string())),
         None => Ok(system),
     }
 }
 
-/// The program that a scenario is about, as a system.
-fn program_of(scenario: &Scenario) -> Result<Option<System>, Failure> {
-    let Some(SubjectProgram { nodes, service }) = &scenario.subject else { return Ok(None) };
-    let wrong = |why| Failure::input(format!("[subject] of {}: {why}", scenario.name));
-    System::named(&format!("nodes/{service}:{nodes}")).map(Some).map_err(wrong)
+/// Returns the scenario's external program as a system, if it has one.
+fn scenario_program(scenario: &Scenario) -> Result<Option<System>, CliError> {
+    let Some(NodeProgram { nodes, service }) = &scenario.subject else { return Ok(None) };
+    let invalid = |error| CliError::input(format!("[subject] of {}: {error}", scenario.name));
+    System::from_trusted_name(&format!("nodes/{service}:{nodes}")).map(Some).map_err(invalid)
 }
 
-/// How much is done at once.
+/// The `--jobs` option.
 #[derive(Args, Clone, Copy)]
-pub struct Jobs {
-    /// How much is done at once; no result depends on it [default: all cores].
+pub struct JobsArg {
+    /// Number of parallel jobs; does not affect results [default: number of CPUs].
     #[arg(long, env = "SCHISM_JOBS", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
 }
 
-impl Jobs {
-    /// As a number.
+impl JobsArg {
+    /// Returns the number of parallel jobs.
     pub fn count(self) -> usize {
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         self.jobs.map_or_else(cores, usize::from)
     }
 }
 
-/// Reads the name of a system, and says what there is if there is no such system. Whoever gives arguments may start programs.
+/// Parses a system name, listing the known systems on error. Command-line arguments are trusted to name external
+/// programs.
 fn parse_system(text: &str) -> Result<System, String> {
-    System::named(text).map_err(|error| match text.contains(':') {
+    System::from_trusted_name(text).map_err(|error| match text.contains(':') {
         true => error.to_string(),
-        false => unknown("system", text, System::names()) + &elsewhere::systems(),
+        false => unknown_name_message("system", text, System::names()) + &external_commands::systems_hint(),
     })
 }
 
-/// The error about an unknown name in the arguments. The parser does not wrap lines, so they are wrapped here.
-pub fn unknown(what: &str, text: &str, names: Vec<&str>) -> String {
-    format!("there is no {what} `{text}`\n{}", hang("  ", &allowed(text, names), 2))
+/// Formats the error for an unknown name in the arguments. The text is wrapped here because clap does not wrap it.
+pub fn unknown_name_message(kind: &str, text: &str, names: Vec<&str>) -> String {
+    format!("unknown {kind} `{text}`\n{}", wrap_with_prefix("  ", &allowed_names_help(text, names), 2))
 }
 
-/// Runs the command named by the process's arguments; `M` has the commands that another crate adds, [`Elsewhere`] none.
-pub fn main<M: More>() -> ExitCode {
+/// Parses the process's arguments and runs the subcommand. `M` holds the subcommands that another crate adds; use
+/// [`ExternalCommand`] for none.
+pub fn main<M: CliExtension>() -> ExitCode {
     let cli = match Cli::<M>::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            // Only a closed pipe can fail here, and then there is no reader to tell.
+            // Printing fails only if the pipe is closed, in which case the error cannot be reported.
             let _ = error.print();
-            let asked = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-            return if asked { Exit::Expected } else { Exit::Usage }.into();
+            let is_requested = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
+            return if is_requested { CommandStatus::Expected } else { CommandStatus::Usage }.into();
         }
     };
-    // A panic is a fault of the harness, whatever thread it is on; the message is already on stderr.
-    let done = catch_unwind(AssertUnwindSafe(|| dispatch(cli)));
-    let done = done.unwrap_or_else(|_| Err(Failure::Harness("the harness panicked; its message is above".into())));
-    match done {
+    // A panic on any thread is an internal error. Its message is already on stderr.
+    let result = catch_unwind(AssertUnwindSafe(|| dispatch(cli)));
+    let result = result.unwrap_or_else(|_| Err(CliError::Harness("schism panicked; see the message above".into())));
+    match result {
         Ok(exit) => exit.into(),
         Err(failure) => {
-            let exit = failure.exit();
+            let exit = failure.status();
             failure.print();
             exit.into()
         }
     }
 }
 
-fn dispatch<M: More>(cli: Cli<M>) -> Result<Exit, Failure> {
+fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
     terminal::start_logging()?;
     let mut terminal = Terminal::new(cli.output);
     let terminal = &mut terminal;
-    let found = match cli.command {
+    let status = match cli.command {
         Command::List(command) => command.run(terminal),
         Command::Run(command) => command.run(terminal),
         Command::Compare(command) => command.run(terminal),
@@ -345,7 +358,7 @@ fn dispatch<M: More>(cli: Cli<M>) -> Result<Exit, Failure> {
         Command::Shrink(command) => command.run(terminal),
         Command::Check(command) => command.run(terminal),
         Command::Export(command) => command.run(terminal),
-        Command::More(command) => command.run(terminal),
+        Command::Extension(command) => command.run(terminal),
     }?;
-    Ok(terminal.exit(found))
+    Ok(terminal.finish(status))
 }

@@ -1,5 +1,5 @@
 //! The `schism` command.
 
 fn main() -> std::process::ExitCode {
-    schism_cli::main::<schism_cli::Elsewhere>()
+    schism_cli::main::<schism_cli::ExternalCommand>()
 }

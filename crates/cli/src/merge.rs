@@ -1,55 +1,56 @@
-//! `schism sweep merge`: what the logs of a sweep say, of one that was killed or of one that several machines shared.
+//! `schism sweep merge`: summarizes the logs of an interrupted or sharded sweep.
 
-use super::exit::{Exit, Failure};
-use super::findings::{Expect, recall};
-use super::recordings::{quoted, run_command};
-use super::reports::Reports;
-use super::sweep::Sweep;
+use super::ci_reports::CiReportArgs;
+use super::exit::{CliError, CommandStatus};
+use super::recordings::{run_command, shell_quote};
+use super::seed_results::{ExpectedVerdict, classify_log};
+use super::sweep::SweepArgs;
 use super::terminal::Terminal;
-use super::unwritten::Unwritten;
 use super::warn::warn;
-use crate::campaign::Summary;
-use crate::campaign::log::{Entry, Header};
-use crate::campaign::merge::{Merge, MissingShard};
+use super::write_errors::WriteErrors;
+use crate::campaign::SweepSummary;
+use crate::campaign::log::{LogHeader, SeedEntry};
+use crate::campaign::merge::{LogMerger, MissingShard};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
-use schism::report::file::write_whole;
-use schism::report::json;
+use schism::report::atomic_file::write_atomic;
+use schism::report::json_lines;
 use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// What is named `merge` on the command line.
+/// The name of the `merge` subcommand.
 const MERGE: &str = "merge";
 
-/// `schism sweep`, and `schism sweep merge`.
+/// The arguments of `schism sweep` or `schism sweep merge`.
 pub(crate) enum SweepOrMerge {
     /// Runs seeds.
-    Sweep(Box<Sweep>),
-    /// Joins logs.
-    Merge(MergeLogs),
+    Sweep(Box<SweepArgs>),
+    /// Merges logs.
+    Merge(MergeArgs),
 }
 
-/// Read what a sweep has written with --out, even if it was killed; join the logs of several machines or attempts; and say
-/// what they found together and which seeds are missing. The order of the files does not matter, nor does naming one twice.
+/// Merge the logs of a sharded or interrupted sweep, summarize them, and report missing seeds. The order of the files
+/// and duplicates do not matter.
 #[derive(Args)]
-pub(crate) struct MergeLogs {
-    /// Files that `schism sweep --out`, or this command, has written, all of one sweep.
+#[command(after_help = "Example:\n  schism sweep merge part-1.jsonl part-2.jsonl --out all.jsonl")]
+pub(crate) struct MergeArgs {
+    /// Logs of one sweep, written by `schism sweep --out` or by this command.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Write the whole to this file.
+    /// Write the merged log to this file.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// What every seed was to show; the exit code says whether it did.
-    #[arg(long, value_enum, default_value_t = Expect::Pass)]
-    expect: Expect,
+    /// Verdict expected of every seed; determines the exit code.
+    #[arg(long, value_enum, default_value_t = ExpectedVerdict::Pass)]
+    expect: ExpectedVerdict,
     #[command(flatten)]
-    reports: Reports,
+    reports: CiReportArgs,
 }
 
 impl SweepOrMerge {
-    /// Does what was asked for.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    /// Runs the sweep or the merge.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             SweepOrMerge::Sweep(sweep) => sweep.run(terminal),
             SweepOrMerge::Merge(merge) => merge.run(terminal),
@@ -57,11 +58,11 @@ impl SweepOrMerge {
     }
 }
 
-// A scenario is required to sweep, and none to merge, which the derived parsers cannot say of one command.
+// Implemented manually because a sweep requires a scenario and `merge` does not, which clap's derive cannot express.
 impl Args for SweepOrMerge {
     fn augment_args(command: Command) -> Command {
         let about = command.get_about().cloned();
-        let command = Sweep::augment_args(command).subcommand(MergeLogs::augment_args(Command::new(MERGE)));
+        let command = SweepArgs::augment_args(command).subcommand(MergeArgs::augment_args(Command::new(MERGE)));
         let command = command.args_conflicts_with_subcommands(true).subcommand_negates_reqs(true);
         command.about(about.unwrap_or_default())
     }
@@ -74,8 +75,8 @@ impl Args for SweepOrMerge {
 impl FromArgMatches for SweepOrMerge {
     fn from_arg_matches(matches: &ArgMatches) -> Result<SweepOrMerge, clap::Error> {
         match matches.subcommand() {
-            Some((MERGE, matches)) => MergeLogs::from_arg_matches(matches).map(SweepOrMerge::Merge),
-            _ => Ok(SweepOrMerge::Sweep(Box::new(Sweep::from_arg_matches(matches)?))),
+            Some((MERGE, matches)) => MergeArgs::from_arg_matches(matches).map(SweepOrMerge::Merge),
+            _ => Ok(SweepOrMerge::Sweep(Box::new(SweepArgs::from_arg_matches(matches)?))),
         }
     }
 
@@ -85,74 +86,79 @@ impl FromArgMatches for SweepOrMerge {
     }
 }
 
-impl MergeLogs {
-    fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let mut merge = Merge::default();
+impl MergeArgs {
+    fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let mut merge = LogMerger::default();
         let mut broken = 0;
         for path in &self.files {
-            broken += read(path, &mut merge)?;
+            broken += read_log(path, &mut merge)?;
         }
         merge.log.headers = merge.headers();
         let missing = merge.missing_shards();
-        // In a sweep that time ends, how many seeds a shard would have run is not known.
+        // In an unbounded sweep, the number of seeds in a missing shard is unknown.
         let is_open = merge.log.headers.iter().all(|header| header.is_open);
         let unseen =
             if is_open { missing.len() as u64 } else { missing.iter().map(|shard| shard.end - shard.first_seed).sum() };
-        // Where no last seed is known, a line that cannot be read may be the only trace of its seed.
-        let found = self.report(&merge, (merge.log.missing() + unseen).max(broken), terminal)?;
+        // In an unbounded sweep, an unreadable line may be the only sign of its seed.
+        let status = self.report(&merge, (merge.log.missing() + unseen).max(broken), terminal)?;
         for MissingShard { shard, first_seed, end } in missing {
             warn(&format!("missing: shard {shard}, seeds {first_seed}..{end}"));
         }
         for overlap in merge.overlaps() {
-            warn(&format!("two parts overlap: {}..{} is in both", overlap.start, overlap.end));
+            warn(&format!("two shards overlap in seeds {}..{}", overlap.start, overlap.end));
         }
         if let Some(path) = &self.out {
-            let headers = merge.log.headers.iter().map(|header| json::line("log", header) + "\n");
-            write_whole(path, headers.chain(merge.lines().map(|line| line.to_string() + "\n")).collect::<String>())?;
+            let headers = merge.log.headers.iter().map(|header| json_lines::to_json_line("log", header) + "\n");
+            write_atomic(path, headers.chain(merge.lines().map(|line| line.to_string() + "\n")).collect::<String>())?;
         }
-        Ok(found)
+        Ok(status)
     }
 
-    /// Prints the seeds that are not as expected, then the summary.
-    fn report(&self, Merge { log, .. }: &Merge, missing: u64, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let Some(header) = log.headers.first() else { return Err(Failure::input("no log")) };
-        let mut summary = Summary::of_sweep(header, 0);
-        let mut found = recall(log, self.expect, &mut summary, &|seed| replay(header, seed));
-        let mut troubles = found.troubles.iter().peekable();
+    /// Prints the seeds with unexpected results, then the summary.
+    fn report(
+        &self,
+        LogMerger { log, .. }: &LogMerger,
+        missing: u64,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
+        let Some(header) = log.headers.first() else { return Err(CliError::input("no log")) };
+        let mut summary = SweepSummary::from_header(header, 0);
+        let mut results = classify_log(log, self.expect, &mut summary, &|seed| reproduce_command(header, seed));
+        let mut failures = results.failures.iter().peekable();
         for (seed, entry) in &log.entries {
-            if let (Entry::Outcome(outcome), true) = (entry, terminal.json) {
+            if let (SeedEntry::Outcome(outcome), true) = (entry, terminal.json) {
                 terminal.report(&**outcome)?;
             }
-            if let Some(trouble) = troubles.next_if(|trouble| trouble.seed == *seed) {
-                terminal.report(trouble)?;
+            if let Some(failure) = failures.next_if(|failure| failure.seed == *seed) {
+                terminal.report(failure)?;
             }
         }
-        troubles.try_for_each(|trouble| terminal.report(trouble))?;
+        failures.try_for_each(|failure| terminal.report(failure))?;
         summary.finish(Duration::ZERO, summary.seeds + missing);
-        found.set_aside_tolerated(&summary);
-        let mut unwritten = Unwritten::default();
+        results.extract_tolerated(&summary);
+        let mut write_errors = WriteErrors::default();
         terminal.report(&summary)?;
-        self.reports.write(&summary, &found, &mut unwritten, terminal)?;
-        Ok(unwritten.exit(self.expect.exit(&summary)))
+        self.reports.write(&summary, &results, &mut write_errors, terminal)?;
+        Ok(write_errors.status(self.expect.status(&summary)))
     }
 }
 
-/// Adds a file to what is being read, and warns of what it lacks. Returns how many lines cannot be read.
-fn read(path: &Path, merge: &mut Merge) -> Result<u64, Failure> {
+/// Reads one log into `merge` and warns about damaged lines. Returns the number of unreadable lines.
+fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
     let name = path.display();
-    let refused = |error: &dyn std::fmt::Display| Failure::input(format!("{name}: {error}"));
-    let file = File::open(path).map_err(|error| refused(&error))?;
-    merge.read(BufReader::new(file)).map_err(|error| refused(&error))?;
-    if std::mem::take(&mut merge.log.is_cut_off) {
-        warn(&format!("{name}: the last line breaks off, as when the sweep was killed while it wrote; it is left out"));
+    let invalid = |error: &dyn std::fmt::Display| CliError::input(format!("{name}: {error}"));
+    let file = File::open(path).map_err(|error| invalid(&error))?;
+    merge.read(BufReader::new(file)).map_err(|error| invalid(&error))?;
+    if std::mem::take(&mut merge.log.is_truncated) {
+        warn(&format!("{name}: ignoring the truncated last line; the sweep may have been killed while writing"));
     }
     let broken = std::mem::take(&mut merge.log.broken_lines);
     if broken > 0 {
-        warn(&format!("{name}: lines that cannot be read, as after a full disk, are left out: {broken}"));
+        warn(&format!("{name}: ignoring unreadable lines, possibly caused by a full disk: {broken}"));
     }
     Ok(broken)
 }
 
-fn replay(header: &Header, seed: u64) -> String {
-    run_command(&quoted(&header.argument), &header.system, seed, header.sim)
+fn reproduce_command(header: &LogHeader, seed: u64) -> String {
+    run_command(&shell_quote(&header.argument), &header.system, seed, header.sim)
 }

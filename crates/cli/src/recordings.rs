@@ -1,22 +1,23 @@
-//! Where recorded runs are kept, and what names the build that made them.
+//! Stores recordings, identifies the build that made them, and formats the commands that reproduce them.
 
-use super::exit::Failure;
+use super::exit::CliError;
 use super::terminal::Terminal;
 use schism::report::recording::{self, RecordedTrace};
 use schism::rng;
-use schism::run::{Run, Simulator};
-use schism::scenario::{Explicit, Scenario};
+use schism::run::{CompletedRun, Simulator};
+use schism::scenario::{ExplicitRun, Scenario};
 use schism_viewer::Program;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-/// The default folder for recorded runs.
-pub const FOLDER: &str = "target/schism";
-/// The folder of regressions. Only `--save` writes here, and never in CI: it is part of the source tree.
-const REGRESSIONS: &str = "sims/regressions";
+/// The default directory for recordings.
+pub const RECORDINGS_DIR: &str = "target/schism";
+/// The directory of regression recordings. It is part of the source tree, so only `--save` writes to it, and never in
+/// CI.
+const REGRESSIONS_DIR: &str = "sims/regressions";
 
-/// Identifies this executable: its version and a hash of its bytes.
-pub(crate) fn build() -> &'static str {
+/// Returns an ID for this executable: its version and a hash of its contents.
+pub(crate) fn build_id() -> &'static str {
     static BUILD: OnceLock<String> = OnceLock::new();
     BUILD.get_or_init(|| {
         let bytes = std::env::current_exe().and_then(std::fs::read).unwrap_or_default();
@@ -24,85 +25,88 @@ pub(crate) fn build() -> &'static str {
     })
 }
 
-/// Writes a run and its trace to the default folder, and returns the path to replay.
-pub(crate) fn keep(run: &Run) -> Result<PathBuf, Failure> {
-    let path = Path::new(FOLDER).join(recording::file_name(&run.recording(), ""));
+/// Writes a recording and its trace to the default directory, and returns the recording's path.
+pub(crate) fn save_to_default_dir(run: &CompletedRun) -> Result<PathBuf, CliError> {
+    let path = Path::new(RECORDINGS_DIR).join(recording::file_name(&run.to_recording(), ""));
     write(run, &path)?;
     Ok(path)
 }
 
-/// Writes a run and its trace to a file and to the one beside it.
-pub(crate) fn write(run: &Run, path: &Path) -> Result<(), Failure> {
-    recording::save(run, path)?;
-    Ok(recording::save_trace(&run.trace, build(), &recording::trace_path(path))?)
+/// Writes a recording to `path`, and its trace next to it.
+pub(crate) fn write(run: &CompletedRun, path: &Path) -> Result<(), CliError> {
+    recording::save_run(run, path)?;
+    Ok(recording::save_trace(&run.trace, build_id(), &recording::trace_path(path))?)
 }
 
-/// Writes a run and its trace among the regressions that the tests replay.
-pub(crate) fn save_regression(run: &Run, what: &str) -> Result<PathBuf, Failure> {
-    refuse_in_ci("--save", "; use --out FILE")?;
-    let path = Path::new(REGRESSIONS).join(recording::file_name(&run.recording(), what));
+/// Writes a recording and its trace to the regressions directory, which the tests replay.
+pub(crate) fn save_regression(run: &CompletedRun, label: &str) -> Result<PathBuf, CliError> {
+    reject_in_ci("--save", "; use --out FILE")?;
+    let path = Path::new(REGRESSIONS_DIR).join(recording::file_name(&run.to_recording(), label));
     write(run, &path)?;
     Ok(path)
 }
 
-/// Refuses what writes into the source tree while `CI` is set; `instead` says what else can be done.
-pub(crate) fn refuse_in_ci(flag: &str, instead: &str) -> Result<(), Failure> {
+/// Returns an error if `CI` is set, for a `flag` that writes to the source tree. `hint` is appended to the message.
+pub(crate) fn reject_in_ci(flag: &str, hint: &str) -> Result<(), CliError> {
     match std::env::var_os("CI") {
         Some(_) => {
-            Err(Failure::Usage(format!("{flag} writes into the source tree, which is off while CI is set{instead}")))
+            Err(CliError::Usage(format!("{flag} writes to the source tree, which is not allowed when CI is set{hint}")))
         }
         None => Ok(()),
     }
 }
 
-/// The recorded run of a scenario; `file` names it in the error.
-pub(crate) fn recorded<'a>(scenario: &'a Scenario, file: &str) -> Result<&'a Explicit, Failure> {
-    let help = "`run` records one that fails, and with --out any";
-    scenario.explicit.as_ref().ok_or_else(|| Failure::input(format!("{file} carries no recorded run; {help}")))
+/// Returns the recorded run in a scenario. `file` is used in the error message.
+pub(crate) fn recorded_run<'a>(scenario: &'a Scenario, file: &str) -> Result<&'a ExplicitRun, CliError> {
+    let help = "`run` records failing runs, or any run with --out";
+    scenario.explicit.as_ref().ok_or_else(|| CliError::input(format!("{file} is not a recording; {help}")))
 }
 
-/// The trace beside a recording, if there is one; a broken one is an error, not an absence.
-pub(crate) fn trace_beside(file: &Path) -> Result<Option<RecordedTrace>, Failure> {
+/// Loads the trace stored next to a recording. Returns `None` if there is none, and an error if it is invalid.
+pub(crate) fn load_trace_for(file: &Path) -> Result<Option<RecordedTrace>, CliError> {
     let path = recording::trace_path(file);
     if !path.exists() {
         return Ok(None);
     }
-    let help = "remove it to go without: it only serves to name the first event that differs";
+    let help = "remove the file; it is only used to find the first differing event";
     recording::load_trace(&path)
         .map(Some)
-        .map_err(|error| Failure::input(format!("{}: {error}; {help}", path.display())))
+        .map_err(|error| CliError::input(format!("{}: {error}; {help}", path.display())))
 }
 
-/// Writes a page and says where it is.
-pub fn write_page(page: &str, path: &Path, terminal: &mut Terminal) -> Result<(), Failure> {
-    recording::save_page(page, path)?;
-    terminal.remark(&format!("page: {}", path.display()))
+/// Writes an HTML report and prints its path.
+///
+/// # Errors
+/// Returns an error if the file or the terminal cannot be written.
+pub fn write_html_report(html: &str, path: &Path, terminal: &mut Terminal) -> Result<(), CliError> {
+    recording::save_html(html, path)?;
+    terminal.remark(&format!("report: {}", path.display()))
 }
 
-/// A scenario as its argument named it, for a command that others may run: without the folders of this machine.
-pub fn portable(scenario: &str) -> String {
+/// Returns a shell-quoted scenario argument for use on other machines. An absolute path is reduced to its file name.
+pub fn portable_scenario_arg(scenario: &str) -> String {
     let path = Path::new(scenario);
     let name = path.file_name().filter(|_| path.is_absolute()).and_then(|name| name.to_str());
-    quoted(name.unwrap_or(scenario))
+    shell_quote(name.unwrap_or(scenario))
 }
 
-/// The command that runs one seed, as it can be pasted into a shell. `scenario` must be quoted already.
+/// Returns the shell command that runs one seed. `scenario` must already be quoted.
 pub(crate) fn run_command(scenario: &str, system: &str, seed: u64, simulator: Simulator) -> String {
-    format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", Program::current(), quoted(system))
+    format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", Program::current(), shell_quote(system))
 }
 
-/// The command that replays a recording, as it can be pasted into a shell.
+/// Returns the shell command that replays a recording.
 pub fn replay_command(path: &Path) -> String {
-    format!("{} replay {}", Program::current(), quoted(&path.display().to_string()))
+    format!("{} replay {}", Program::current(), shell_quote(&path.display().to_string()))
 }
 
-/// The command that shrinks a recording.
+/// Returns the shell command that shrinks a recording.
 pub(crate) fn shrink_command(path: &Path) -> String {
-    format!("{} shrink {}", Program::current(), quoted(&path.display().to_string()))
+    format!("{} shrink {}", Program::current(), shell_quote(&path.display().to_string()))
 }
 
-/// A word for a shell: quoted only where it must be.
-pub fn quoted(word: &str) -> String {
+/// Quotes `word` for the shell, if necessary.
+pub fn shell_quote(word: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:\\=@+,".contains(&byte);
     if !word.is_empty() && word.bytes().all(plain) {
         return word.to_string();
@@ -115,11 +119,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pasted_command_reads_its_words_back() {
-        assert_eq!(quoted("sims/a-b.toml"), "sims/a-b.toml");
+    fn quotes_only_when_necessary() {
+        assert_eq!(shell_quote("sims/a-b.toml"), "sims/a-b.toml");
         if !cfg!(windows) {
-            assert_eq!(quoted("my file's"), "'my file'\\''s'");
-            assert_eq!(quoted(""), "''");
+            assert_eq!(shell_quote("my file's"), "'my file'\\''s'");
+            assert_eq!(shell_quote(""), "''");
         }
     }
 }

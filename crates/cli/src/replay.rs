@@ -1,110 +1,118 @@
-//! `schism replay`: do recorded runs still go the same way?
+//! `schism replay`: reruns recordings and reports whether they diverge.
 
-use super::determinism::Again;
-use super::exit::{Exit, Failure};
-use super::recordings::{recorded, refuse_in_ci, replay_command, trace_beside};
-use super::replays;
-use super::show::Show;
+use super::determinism::DeterminismCheck;
+use super::exit::{CliError, CommandStatus};
+use super::recordings::{load_trace_for, recorded_run, reject_in_ci, replay_command};
+use super::replay_batch;
+use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
-use super::{SimArg, Which, load, options, recorded_system};
-use crate::report::replay::{ReplayEntry, ReplayResult, ReplayVerdict, headline};
+use super::{SimArg, SystemArg, load_scenario, recorded_system, run_options};
+use crate::report::replay::{ReplayEntry, ReplayStatus, ReplayVerdict, headline};
 use clap::Args;
 use schism::rng::seeds::parse_seed;
-use schism::run::{Options, Verdict, run};
+use schism::run::{RunOptions, Verdict, run};
 use std::path::{Path, PathBuf};
 
 /// Arguments of `schism replay`.
 #[derive(Args)]
-pub(crate) struct Replay {
-    /// A file that carries a recorded run. Of several files, or a folder of them, each gets a line, and the exit code says
-    /// whether all still end as recorded.
+pub(crate) struct ReplayArgs {
+    /// Recordings to replay. With several files or a directory, prints one line for each, and the exit code reports
+    /// whether all still have their recorded verdict.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     #[command(flatten)]
-    other: Other,
-    /// Budget of the search checker, in steps; when it ends the verdict is inconclusive.
+    overrides: ReplayOverrides,
+    /// Step limit for the search checker; the verdict is inconclusive if it is reached.
     #[arg(long, value_name = "STEPS")]
     check_steps: Option<u64>,
     #[command(flatten)]
-    show: Show,
-    /// Write today's run over each that has diverged; never over one that ends in another way.
+    show: RunOutputArgs,
+    /// Overwrite each recording that has diverged but still has the same verdict.
     #[arg(long)]
-    refresh: bool,
+    update: bool,
 }
 
-/// What is to differ from the recorded run.
+/// Overrides for the parameters of a recorded run.
 #[derive(Args, Clone, Copy)]
-pub(crate) struct Other {
-    /// Replay the schedule and the script with another system than the recorded one.
+pub(crate) struct ReplayOverrides {
+    /// Replay the schedule and script with a different system.
     #[command(flatten)]
-    pub which: Which,
-    /// Replay them with another seed than the recorded one.
+    pub system_arg: SystemArg,
+    /// Replay with a different seed.
     #[arg(long, value_parser = parse_seed)]
     pub seed: Option<u64>,
-    /// Replay them on another simulator than the recorded one.
+    /// Replay on a different simulator.
     #[command(flatten)]
     pub sim: SimArg,
 }
 
-impl Replay {
-    /// Runs what was recorded, and compares.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        if self.refresh {
-            refuse_in_ci("--refresh", "")?;
+impl ReplayArgs {
+    /// Replays the recordings and compares the results.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        if self.update {
+            reject_in_ci("--update", "")?;
         }
-        let options = options(self.check_steps);
+        let options = run_options(self.check_steps);
         let is_one = self.files.len() == 1 && !self.files[0].is_dir();
-        let Other { which, seed, sim } = self.other;
-        let is_plain = self.show == Show::default() && which.system.is_none() && seed.is_none() && sim.sim.is_none();
+        let ReplayOverrides { system_arg, seed, sim } = self.overrides;
+        let is_plain =
+            self.show == RunOutputArgs::default() && system_arg.system.is_none() && seed.is_none() && sim.sim.is_none();
         match (is_one, is_plain) {
-            (true, _) if !self.refresh => {
-                replay(&self.files[0].display().to_string(), &self.other, &options, &self.show, terminal)
+            (true, _) if !self.update => {
+                replay(&self.files[0].display().to_string(), &self.overrides, &options, &self.show, terminal)
             }
-            (_, true) => replays::replay(&self.files, &options, self.refresh, terminal),
-            _ => Err(Failure::Usage(
-                "of several runs, or with --refresh, each gets a line: name one file to see or change more".into(),
-            )),
+            (_, true) => replay_batch::replay_all(&self.files, &options, self.update, terminal),
+            _ => {
+                Err(CliError::Usage("these options require a single file and cannot be combined with --update".into()))
+            }
         }
     }
 }
 
-/// Runs what a file has recorded, shows it, and says whether it goes the same way.
+/// Replays one recording, prints the run, and reports whether it diverged.
 pub(crate) fn replay(
     file: &str,
-    other: &Other,
-    options: &Options,
-    show: &Show,
+    overrides: &ReplayOverrides,
+    options: &RunOptions,
+    show: &RunOutputArgs,
     terminal: &mut Terminal,
-) -> Result<Exit, Failure> {
-    let recording = load(file)?;
-    let explicit = recorded(&recording, file)?;
-    let was = recorded_system(&explicit.system)?;
-    let (system, seed) = (other.which.system.unwrap_or(was), other.seed.unwrap_or(explicit.seed));
-    let scenario = other.sim.apply(recording.clone(), &[system])?;
-    let is_other = (system, seed, scenario.simulator()) != (was, explicit.seed, recording.simulator());
-    // Another run says nothing about the build.
-    let trace = if is_other { None } else { trace_beside(Path::new(file))? };
-    let now = run(&scenario, system, seed, options)?;
-    let again = Again { scenario: &scenario, system, seed, options };
+) -> Result<CommandStatus, CliError> {
+    let recording = load_scenario(file)?;
+    let explicit = recorded_run(&recording, file)?;
+    let original_system = recorded_system(&explicit.system)?;
+    let (system, seed) =
+        (overrides.system_arg.system.unwrap_or(original_system), overrides.seed.unwrap_or(explicit.seed));
+    let scenario = overrides.sim.apply(recording.clone(), &[system])?;
+    let is_overridden = (system, seed, scenario.simulator()) != (original_system, explicit.seed, recording.simulator());
+    // With overrides, the recorded trace is not comparable.
+    let trace = if is_overridden { None } else { load_trace_for(Path::new(file))? };
+    let replayed = run(&scenario, system, seed, options)?;
+    let determinism = DeterminismCheck { scenario: &scenario, system, seed, options };
     let mut command = replay_command(Path::new(file));
-    if is_other {
+    if is_overridden {
         command += &format!(" --system {system} --seed {seed} --sim {}", scenario.simulator());
     }
-    let shown = show.show(&now, &again, (&command, !is_other), terminal)?;
-    let entry = ReplayEntry::new(file, &explicit.verdict, &now, trace);
-    let exit = exit(entry.result, entry.same_build.filter(|_| system.repeats()), now.outcome.verdict);
+    let shown = show.show(&replayed, &determinism, (&command, !is_overridden), terminal)?;
+    let entry = ReplayEntry::new(file, &explicit.verdict, &replayed, trace);
+    let exit =
+        replay_status(entry.result, entry.same_build.filter(|_| system.is_deterministic()), replayed.outcome.verdict);
     let mut recorded = headline(&explicit.verdict);
-    if is_other {
-        recorded += &format!(" with {was}, seed {}, on {}", explicit.seed, recording.simulator());
+    if is_overridden {
+        recorded += &format!(" with {original_system}, seed {}, on {}", explicit.seed, recording.simulator());
     }
-    terminal.report(&ReplayVerdict { entry, recorded, is_other_run: is_other, is_deterministic: system.repeats() })?;
-    Ok(shown.exit(exit))
+    terminal.report(&ReplayVerdict {
+        entry,
+        recorded,
+        is_overridden: is_overridden,
+        is_deterministic: system.is_deterministic(),
+    })?;
+    Ok(shown.status(exit))
 }
 
-/// 1 when the recorded violation shows again, 0 when it passes now, 70 when the build that made the
-/// recording gives another verdict.
-fn exit(result: ReplayResult, same_build: Option<bool>, now: Verdict) -> Exit {
-    if !result.is_as_recorded() && same_build == Some(true) { Exit::Harness } else { now.into() }
+/// Returns the exit status of a replay: 1 if the violation is reproduced, 0 if the run now passes, and 70 if the build
+/// that made the recording gives a different verdict.
+fn replay_status(result: ReplayStatus, same_build: Option<bool>, now: Verdict) -> CommandStatus {
+    if !result.is_as_recorded() && same_build == Some(true) { CommandStatus::Harness } else { now.into() }
 }
 
 #[cfg(test)]
@@ -112,15 +120,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_exit_code_says_whether_the_violation_shows_again() {
-        assert_eq!(exit(ReplayResult::Identical, Some(true), Verdict::Violation), Exit::Violation);
-        assert_eq!(exit(ReplayResult::Diverged, None, Verdict::Violation), Exit::Violation);
-        assert_eq!(exit(ReplayResult::Passes, None, Verdict::Pass), Exit::Expected);
-        assert_eq!(exit(ReplayResult::Passes, Some(false), Verdict::Pass), Exit::Expected);
-        assert_eq!(exit(ReplayResult::Inconclusive, Some(false), Verdict::Inconclusive), Exit::Inconclusive);
-        assert_eq!(exit(ReplayResult::Passes, Some(true), Verdict::Pass), Exit::Harness);
-        assert_eq!(exit(ReplayResult::DifferentViolation, Some(true), Verdict::Violation), Exit::Harness);
-        assert_eq!(exit(ReplayResult::DifferentViolation, None, Verdict::Violation), Exit::Violation);
-        assert_eq!(exit(ReplayResult::Identical, None, Verdict::Pass), Exit::Expected);
+    fn exit_code_reports_whether_violation_is_reproduced() {
+        assert_eq!(replay_status(ReplayStatus::Identical, Some(true), Verdict::Violation), CommandStatus::Violation);
+        assert_eq!(replay_status(ReplayStatus::Diverged, None, Verdict::Violation), CommandStatus::Violation);
+        assert_eq!(replay_status(ReplayStatus::Passes, None, Verdict::Pass), CommandStatus::Expected);
+        assert_eq!(replay_status(ReplayStatus::Passes, Some(false), Verdict::Pass), CommandStatus::Expected);
+        assert_eq!(
+            replay_status(ReplayStatus::Inconclusive, Some(false), Verdict::Inconclusive),
+            CommandStatus::Inconclusive
+        );
+        assert_eq!(replay_status(ReplayStatus::Passes, Some(true), Verdict::Pass), CommandStatus::Harness);
+        assert_eq!(
+            replay_status(ReplayStatus::DifferentViolation, Some(true), Verdict::Violation),
+            CommandStatus::Harness
+        );
+        assert_eq!(replay_status(ReplayStatus::DifferentViolation, None, Verdict::Violation), CommandStatus::Violation);
+        assert_eq!(replay_status(ReplayStatus::Identical, None, Verdict::Pass), CommandStatus::Expected);
     }
 }

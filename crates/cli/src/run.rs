@@ -1,45 +1,45 @@
-//! `schism run`: one system under one seed.
+//! `schism run`: runs one system with one seed.
 
-use super::determinism::Again;
-use super::exit::{Exit, Failure};
-use super::recordings::{portable, run_command};
-use super::replay::{Other, replay};
-use super::show::Show;
+use super::determinism::DeterminismCheck;
+use super::exit::{CliError, CommandStatus};
+use super::recordings::{portable_scenario_arg, run_command};
+use super::replay::{ReplayOverrides, replay};
+use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
-use super::{OneSeed, ScenarioArgs, SimArg, Which};
+use super::{ScenarioArgs, SeedArg, SimArg, SystemArg};
 use clap::Args;
 use schism::run::run;
 
 /// Arguments of `schism run`.
 #[derive(Args)]
-pub(crate) struct RunOne {
+pub(crate) struct RunArgs {
     #[command(flatten)]
-    subject: ScenarioArgs,
+    scenario_args: ScenarioArgs,
     #[command(flatten)]
-    which: Which,
+    system_arg: SystemArg,
     #[command(flatten)]
-    seed: OneSeed,
+    seed: SeedArg,
     #[command(flatten)]
     sim: SimArg,
     #[command(flatten)]
-    show: Show,
+    output: RunOutputArgs,
 }
 
-impl RunOne {
-    /// Runs, prints, records. A file with a recorded run is replayed, because whoever names it wants to see that run.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let (ScenarioArgs { scenario: argument, .. }, options) = (&self.subject, self.subject.options());
-        let scenario = self.subject.load()?;
+impl RunArgs {
+    /// Runs the scenario, prints the result and records it. If the scenario is a recording, replays it instead.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let (ScenarioArgs { scenario: argument, .. }, options) = (&self.scenario_args, self.scenario_args.options());
+        let scenario = self.scenario_args.load()?;
         if scenario.explicit.is_some() {
-            let other = Other { which: self.which, seed: self.seed.named(), sim: self.sim };
-            return replay(argument, &other, &options, &self.show, terminal);
+            let overrides = ReplayOverrides { system_arg: self.system_arg, seed: self.seed.explicit(), sim: self.sim };
+            return replay(argument, &overrides, &options, &self.output, terminal);
         }
-        let (system, seed) = (self.which.or_that_of(&scenario)?, self.seed.seed);
+        let (system, seed) = (self.system_arg.resolve(&scenario)?, self.seed.seed);
         let scenario = self.sim.apply(scenario, &[system])?;
-        let done = run(&scenario, system, seed, &options)?;
-        let again = Again { scenario: &scenario, system, seed, options: &options };
-        let command = run_command(&portable(argument), system.name(), seed, scenario.simulator());
-        let shown = self.show.show(&done, &again, (&command, false), terminal)?;
-        Ok(shown.exit(done.outcome.verdict.into()))
+        let result = run(&scenario, system, seed, &options)?;
+        let determinism = DeterminismCheck { scenario: &scenario, system, seed, options: &options };
+        let command = run_command(&portable_scenario_arg(argument), system.name(), seed, scenario.simulator());
+        let shown = self.output.show(&result, &determinism, (&command, false), terminal)?;
+        Ok(shown.status(result.outcome.verdict.into()))
     }
 }

@@ -1,198 +1,210 @@
-//! `schism shrink`: the same violation from fewer faults, message faults, operations and hosts.
+//! `schism shrink`: reproduces a violation with fewer faults, message faults, operations and hosts.
 
-use super::exit::{Exit, Failure};
-use super::recordings::{self, FOLDER};
+use super::exit::{CliError, CommandStatus};
+use super::recordings::{self, RECORDINGS_DIR};
 use super::terminal::Terminal;
-use super::unwritten::Unwritten;
-use super::{Jobs, OneSeed, ScenarioArgs, SimArg, Which};
-use crate::report::shrunk::{ShrinkReport, form};
+use super::write_errors::WriteErrors;
+use super::{JobsArg, ScenarioArgs, SeedArg, SimArg, SystemArg};
+use crate::report::shrunk::{ShrinkReport, explicit_run};
 use clap::Args;
 use schism::report::recording;
 use schism::run::System;
 use schism::run::run;
 use schism::scenario::Scenario;
-use schism::shrink::{Failed, Limits, Oracle, PANIC, RunOracle, Shrunk, Trial, names, shrink};
-use schism_viewer::style::{WIDTH, wrap};
+use schism::shrink::{
+    FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult, join_check_names,
+    shrink,
+};
+use schism_viewer::style::{LINE_WIDTH, wrap};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-/// What the name of a shrunk run's file says.
-const SHRUNK: &str = "-shrunk";
+/// The suffix in the file name of a shrunk recording.
+const SHRUNK_SUFFIX: &str = "-shrunk";
 
 /// Arguments of `schism shrink`.
 #[derive(Args)]
-pub(crate) struct Shrink {
+pub(crate) struct ShrinkArgs {
     #[command(flatten)]
-    subject: ScenarioArgs,
-    /// Only where the file carries no recorded run.
+    scenario_args: ScenarioArgs,
+    /// Needed only if the scenario is not a recording.
     #[command(flatten)]
-    which: Which,
+    system_arg: SystemArg,
     #[command(flatten)]
-    seed: OneSeed,
+    seed: SeedArg,
     #[command(flatten)]
     sim: SimArg,
-    /// The failure to keep [default: the strongest that the run shows].
+    /// Check that must keep failing [default: the most severe one that fails].
     #[arg(long, value_name = "NAME")]
     check: Option<String>,
     #[command(flatten)]
-    jobs: Jobs,
-    /// Budget in simulated seconds, over all candidates.
+    jobs: JobsArg,
+    /// Total budget for all candidates, in simulated seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 14000, value_parser = clap::value_parser!(u64).range(1..))]
     budget: u64,
-    /// Write the shrunk run to this file [default: a name of its own in target/schism/].
+    /// Write the shrunk recording to this file [default: a new file in target/schism/].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Write the shrunk run into sims/regressions/ as well.
+    /// Also write the shrunk recording to sims/regressions/.
     #[arg(long)]
     save: bool,
 }
 
-impl Shrink {
-    /// Shrinks, writes the result, prints what remains.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl ShrinkArgs {
+    /// Shrinks the run, writes the recording and prints the result.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if self.save {
-            // Before the work, not after it.
-            recordings::refuse_in_ci("--save", "; use --out FILE")?;
+            // Fail before doing the work.
+            recordings::reject_in_ci("--save", "; use --out FILE")?;
         }
         let started = Instant::now();
-        let scenario = self.subject.load()?;
-        let options = self.subject.options();
-        let (system, seed) = self.choose(&scenario)?;
+        let scenario = self.scenario_args.load()?;
+        let options = self.scenario_args.options();
+        let (system, seed) = self.system_and_seed(&scenario)?;
         let scenario = self.sim.apply(scenario, &[system])?;
-        if !system.repeats() {
-            let why =
-                "a run in real time cannot be made smaller: what is left out cannot be told from what went otherwise";
-            return Err(Failure::Usage(why.into()));
+        if !system.is_deterministic() {
+            let message = "cannot shrink a real-time run, because it is not deterministic";
+            return Err(CliError::Usage(message.into()));
         }
-        let oracle = RunOracle { system, options };
-        let recorded = if scenario.explicit.is_some() { scenario } else { scenario.materialised(system.name(), seed) };
-        // The first trial decides which failure is kept; shrinking begins with it.
+        let oracle = InProcessOracle { system, options };
+        let recorded = if scenario.explicit.is_some() { scenario } else { scenario.to_explicit(system.name(), seed) };
+        // The first trial determines which check to preserve, and is reused as the starting point.
         let first = oracle.run(&recorded);
-        let Some(kept) = self.kept(&first)? else { return self.nothing(&recorded, &first, terminal) };
-        let first = First { oracle, recorded: &recorded, trial: first };
-        let limits = Limits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
-        let shrunk = shrink(&recorded, &kept, &first, &limits).map_err(|error| Failure::Harness(error.to_string()))?;
+        let Some(check) = self.check(&first)? else { return self.report_no_failure(&recorded, &first, terminal) };
+        let first = CachedOracle { oracle, recorded: &recorded, trial: first };
+        let limits = ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
+        let shrunk =
+            shrink(&recorded, &check, &first, &limits).map_err(|error| CliError::Harness(error.to_string()))?;
 
-        let mut unwritten = Unwritten::default();
-        let path =
-            self.out.clone().unwrap_or_else(|| Path::new(FOLDER).join(recording::file_name(&shrunk.scenario, SHRUNK)));
-        let (path, replay_s) = self.write(&shrunk, &kept, &oracle, path, &mut unwritten, terminal)?;
+        let mut write_errors = WriteErrors::default();
+        let path = self
+            .out
+            .clone()
+            .unwrap_or_else(|| Path::new(RECORDINGS_DIR).join(recording::file_name(&shrunk.scenario, SHRUNK_SUFFIX)));
+        let (path, replay_s) = self.write(&shrunk, &check, &oracle, path, &mut write_errors, terminal)?;
         let elapsed_s = started.elapsed().as_secs_f64();
-        terminal.report(&ShrinkReport { check: &kept, shrunk: &shrunk, elapsed_s, replay_s, file: &path })?;
-        Ok(unwritten.exit(Exit::Expected))
+        terminal.report(&ShrinkReport { check: &check, shrunk: &shrunk, elapsed_s, replay_s, file: &path })?;
+        Ok(write_errors.status(CommandStatus::Expected))
     }
 
-    /// Runs the shrunk scenario once more, and writes it with its trace. Returns its path, and how long that run took,
-    /// in seconds. A run that panics has neither trace nor verdict, and only its file is written.
+    /// Reruns the shrunk scenario and writes its recording and trace. Returns the path and the duration of the rerun in
+    /// seconds. A run that panics has no trace or verdict, so only its scenario is written.
     fn write(
         &self,
-        shrunk: &Shrunk,
-        kept: &str,
-        oracle: &RunOracle,
+        shrunk: &ShrinkResult,
+        check: &str,
+        oracle: &InProcessOracle,
         path: PathBuf,
-        unwritten: &mut Unwritten,
+        write_errors: &mut WriteErrors,
         terminal: &mut Terminal,
-    ) -> Result<(PathBuf, Option<f64>), Failure> {
-        if kept == PANIC {
+    ) -> Result<(PathBuf, Option<f64>), CliError> {
+        if check == PANIC_CHECK {
             let write = |path: &Path| Ok(recording::save_scenario(&shrunk.scenario, path)?);
-            return Ok((somewhere(path, write, unwritten)?, None));
+            return Ok((write_with_fallback(path, write, write_errors)?, None));
         }
         let started = Instant::now();
-        let again = run(&shrunk.scenario, oracle.system, form(&shrunk.scenario).seed, &oracle.options)?;
+        let rerun = run(&shrunk.scenario, oracle.system, explicit_run(&shrunk.scenario).seed, &oracle.options)?;
         let replay_s = started.elapsed().as_secs_f64();
-        if again.recording() != shrunk.scenario {
-            return Err(Failure::Harness("the shrunk run went another way when it was run once more".into()));
+        if rerun.to_recording() != shrunk.scenario {
+            return Err(CliError::Harness("the shrunk run diverged when it was repeated".into()));
         }
-        let path = somewhere(path, |path| recordings::write(&again, path), unwritten)?;
+        let path = write_with_fallback(path, |path| recordings::write(&rerun, path), write_errors)?;
         if self.save {
-            let saved = recordings::save_regression(&again, SHRUNK);
-            if let Some(saved) = unwritten.attempt(saved, "keep the file below instead")? {
+            let saved = recordings::save_regression(&rerun, SHRUNK_SUFFIX);
+            if let Some(saved) = write_errors.warn_on_error(saved, "use the file below instead")? {
                 terminal.remark(&format!("saved: {}", recordings::replay_command(&saved)))?;
             }
         }
         Ok((path, Some(replay_s)))
     }
 
-    /// System and seed: those of the recording where there is one.
-    fn choose(&self, scenario: &Scenario) -> Result<(System, u64), Failure> {
+    /// Returns the system and seed, preferring those of a recording.
+    fn system_and_seed(&self, scenario: &Scenario) -> Result<(System, u64), CliError> {
         let Some(explicit) = &scenario.explicit else {
-            return match self.which.system {
+            return match self.system_arg.system {
                 Some(system) => Ok((system, self.seed.seed)),
-                None if scenario.subject.is_some() => Ok((self.which.or_that_of(scenario)?, self.seed.seed)),
-                None => Err(Failure::Usage(format!(
-                    "{} carries no recorded run: name one with --system and --seed",
-                    self.subject.scenario
+                None if scenario.subject.is_some() => Ok((self.system_arg.resolve(scenario)?, self.seed.seed)),
+                None => Err(CliError::Usage(format!(
+                    "{} is not a recording; select a run with --system and --seed",
+                    self.scenario_args.scenario
                 ))),
             };
         };
-        let recorded: System = System::named(&explicit.system).map_err(Failure::input)?;
-        match self.which.system {
-            Some(other) if other != recorded => Err(Failure::Usage(format!(
-                "{} is a run of {recorded}; leave --system out, or shrink the scenario that it came from",
-                self.subject.scenario
+        let recorded: System = System::from_trusted_name(&explicit.system).map_err(CliError::input)?;
+        match self.system_arg.system {
+            Some(other) if other != recorded => Err(CliError::Usage(format!(
+                "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
+                self.scenario_args.scenario
             ))),
             _ => Ok((recorded, explicit.seed)),
         }
     }
 
-    /// The failure to keep; `None` if there is none.
-    fn kept(&self, first: &Trial) -> Result<Option<String>, Failure> {
-        let is_it = |failed: &&Failed| self.check.as_ref().is_none_or(|wanted| failed.check == *wanted);
-        let kept = first.failed.iter().find(is_it).map(|failed| failed.check.clone());
+    /// Returns the name of the check to preserve, or `None` if no check fails.
+    fn check(&self, first: &TrialResult) -> Result<Option<String>, CliError> {
+        let is_selected = |failed: &&FailedCheck| self.check.as_ref().is_none_or(|wanted| failed.check == *wanted);
+        let kept = first.failed.iter().find(is_selected).map(|failed| failed.check.clone());
         match &self.check {
             Some(wanted) if kept.is_none() && !first.failed.is_empty() => {
-                let fails = names(&first.failed);
-                Err(Failure::Usage(format!("`{wanted}` does not fail in this run; what fails: {fails}")))
+                let fails = join_check_names(&first.failed);
+                Err(CliError::Usage(format!("`{wanted}` does not fail in this run; failing checks: {fails}")))
             }
             _ => Ok(kept),
         }
     }
 
-    /// The run does not fail: nothing to do, unless this very build has recorded that it does.
-    fn nothing(&self, recorded: &Scenario, first: &Trial, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let file = Path::new(&self.subject.scenario);
-        let was = recorded.explicit.as_ref().map_or("", |explicit| explicit.verdict.verdict.as_str());
+    /// Reports that the run does not fail. This is an error if the same build recorded a violation.
+    fn report_no_failure(
+        &self,
+        recorded: &Scenario,
+        first: &TrialResult,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
+        let file = Path::new(&self.scenario_args.scenario);
+        let recorded_verdict = recorded.explicit.as_ref().map_or("", |explicit| explicit.verdict.verdict.as_str());
         let same_build = || {
-            Ok::<_, Failure>(recordings::trace_beside(file)?.is_some_and(|trace| trace.build == recordings::build()))
+            Ok::<_, CliError>(
+                recordings::load_trace_for(file)?.is_some_and(|trace| trace.build == recordings::build_id()),
+            )
         };
-        if was == "violation" && file.exists() && same_build()? {
-            return Err(Failure::Harness(format!(
-                "{}: this very build recorded a violation, and now the run {}: that is nondeterminism",
+        if recorded_verdict == "violation" && file.exists() && same_build()? {
+            return Err(CliError::Harness(format!(
+                "{}: not deterministic: this build recorded a violation, but now the run {}",
                 file.display(),
                 first.verdict
             )));
         }
-        terminal.remark(&wrap(&format!("nothing to shrink: the run {}", first.verdict), WIDTH, 2))?;
-        Ok(Exit::Inconclusive)
+        terminal.remark(&wrap(&format!("nothing to shrink: the run {}", first.verdict), LINE_WIDTH, 2))?;
+        Ok(CommandStatus::Inconclusive)
     }
 }
 
-/// The oracle, with the answer to the recorded run already known.
-struct First<'a> {
-    oracle: RunOracle,
+/// An oracle that caches the result of the recorded run.
+struct CachedOracle<'a> {
+    oracle: InProcessOracle,
     recorded: &'a Scenario,
-    trial: Trial,
+    trial: TrialResult,
 }
 
-impl Oracle for First<'_> {
-    fn run(&self, candidate: &Scenario) -> Trial {
+impl ShrinkOracle for CachedOracle<'_> {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
         if candidate == self.recorded { self.trial.clone() } else { self.oracle.run(candidate) }
     }
 }
 
-/// Writes the result, which took long to find, to the requested path or, failing that, among the temporary files.
-/// Returns where it is.
-fn somewhere(
+/// Writes the result to `path` or, if that fails, to a temporary directory, so that a long search is not lost. Returns
+/// the path that was written.
+fn write_with_fallback(
     path: PathBuf,
-    write: impl Fn(&Path) -> Result<(), Failure>,
-    unwritten: &mut Unwritten,
-) -> Result<PathBuf, Failure> {
-    // A folder of this process's own: any user may take a name among the temporary files.
-    let folder = std::env::temp_dir().join(format!("schism-{}", std::process::id()));
-    let elsewhere = folder.join(path.file_name().unwrap_or_default());
-    let cure = format!("it is {} now", elsewhere.display());
-    match unwritten.attempt(write(&path), &cure)? {
+    write: impl Fn(&Path) -> Result<(), CliError>,
+    write_errors: &mut WriteErrors,
+) -> Result<PathBuf, CliError> {
+    // Use a per-process directory, because other users can create files in the temporary directory.
+    let dir = std::env::temp_dir().join(format!("schism-{}", std::process::id()));
+    let fallback = dir.join(path.file_name().unwrap_or_default());
+    let hint = format!("writing to {} instead", fallback.display());
+    match write_errors.warn_on_error(write(&path), &hint)? {
         Some(()) => Ok(path),
-        None => write(&elsewhere).map(|()| elsewhere),
+        None => write(&fallback).map(|()| fallback),
     }
 }

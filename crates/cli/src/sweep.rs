@@ -1,322 +1,342 @@
-//! `schism sweep`: one system under many seeds, on all cores.
+//! `schism sweep`: runs one system with many seeds in parallel.
 
-use super::exit::{Exit, Failure};
-use super::extent::Extent;
-use super::findings::{Expect, Found, Trouble, recall};
-use super::interrupt::Interrupt;
-use super::isolation::{Done, FILES, Isolation, NoRun, Place, Sample};
-use super::recordings::{self, FOLDER, build, quoted, run_command};
-use super::reports::Reports;
-use super::sweep_log::SweepLog;
+use super::ci_reports::CiReportArgs;
+use super::exit::{CliError, CommandStatus};
+use super::interrupt::InterruptFlag;
+use super::isolation::{CompletedSeed, DeterminismSample, IsolationMode, MAX_RECORDINGS, SeedError, SeedRunner};
+use super::log_writer::LogWriter;
+use super::recordings::{self, RECORDINGS_DIR, build_id, run_command, shell_quote};
+use super::seed_results::{ExpectedVerdict, SeedFailure, SeedResults, classify_log};
+use super::sweep_limits::SweepLimits;
 use super::terminal::Terminal;
-use super::unwritten::{ELSEWHERE, Unwritten};
-use super::{Jobs, ScenarioArgs, SimArg, Which};
-use crate::campaign::Summary;
-use crate::campaign::log::{Header, How, Log, NoOutcome};
+use super::write_errors::{UNWRITABLE_DIR_HINT, WriteErrors};
+use super::{JobsArg, ScenarioArgs, SimArg, SystemArg};
+use crate::campaign::SweepSummary;
+use crate::campaign::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog};
 use clap::Args;
 use indicatif::ProgressBar;
-use schism::report::file::write_whole;
+use schism::report::atomic_file::write_atomic;
 use schism::report::recording;
-use schism::rng::seeds::Seeds;
-use schism::run::Outcome;
+use schism::rng::seeds::SeedRange;
+use schism::run::RunOutcome;
 use schism::run::System;
 use schism::run::compare::tolerance;
 use schism::scenario::Scenario;
-use schism::sweep::{Fate, Next, Pool, sweep_as_they_end};
+use schism::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
 use schism::trace::digest;
 use schism_viewer::Program;
-use schism_viewer::style::count;
+use schism_viewer::style::pluralize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// How many seeds share a process: enough to make the cost of starting it negligible.
-const SEEDS_A_PROCESS: u64 = 50;
+/// The number of seeds per worker process, chosen so that the startup cost is negligible.
+const SEEDS_PER_PROCESS: u64 = 50;
 
 /// Arguments of `schism sweep`.
 #[derive(Args)]
-pub(crate) struct Sweep {
+pub(crate) struct SweepArgs {
     #[command(flatten)]
-    subject: ScenarioArgs,
+    scenario_args: ScenarioArgs,
     #[command(flatten)]
-    which: Which,
+    system_arg: SystemArg,
     #[command(flatten)]
     sim: SimArg,
     #[command(flatten)]
-    extent: Extent,
+    limits: SweepLimits,
     #[command(flatten)]
-    jobs: Jobs,
-    /// What every seed is to show; the exit code says whether it did.
-    #[arg(long, value_enum, default_value_t = Expect::Pass)]
-    expect: Expect,
-    /// Write what becomes of each seed to this file at once, one JSON object a line; in the order of the seeds at the end.
+    jobs: JobsArg,
+    /// Verdict expected of every seed; determines the exit code.
+    #[arg(long, value_enum, default_value_t = ExpectedVerdict::Pass)]
+    expect: ExpectedVerdict,
+    /// Log each seed's result to this file as a JSON line as soon as it finishes. The file is sorted by seed at the
+    /// end.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Go on with the sweep whose log --out names, if there is one: what is in it is not run again.
+    /// Resume the sweep logged in --out, if the file exists, and skip the seeds that it contains.
     #[arg(long, requires = "out")]
     resume: bool,
     #[command(flatten)]
-    reports: Reports,
-    /// Run each seed in a process of its own: slower, and nothing can leak from one seed into another.
+    reports: CiReportArgs,
+    /// Run each seed in its own process; slower, but no state can leak between seeds.
     #[arg(long, conflicts_with = "in_process")]
     processes: bool,
-    /// Run all seeds in this process: a crash, or running out of memory, ends the sweep.
+    /// Run all seeds in this process; a crash or running out of memory ends the sweep.
     #[arg(long)]
     in_process: bool,
-    /// How many seeds run both alone in a process and after others in one, and have to give the same [default: 1, and one more for each
-    /// 50 seeds, up to 5].
-    #[arg(long, value_name = "SEEDS")]
-    sample: Option<u64>,
-    /// Wall-clock seconds after which a seed counts as hung.
-    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
-    watchdog: u64,
-    /// The most memory that a process of seeds may map, in MiB: a seed that needs more ends its process (on Linux;
-    /// elsewhere there is no bound).
+    /// Number of seeds to run twice, alone and after other seeds, to check determinism [default: 1 plus 1 per 50 seeds,
+    /// up to 5].
+    #[arg(long, value_name = "COUNT")]
+    determinism_samples: Option<u64>,
+    /// Wall-clock time limit per seed, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
+    seed_timeout: u64,
+    /// Address space limit per worker process, in MiB; a seed that exceeds it crashes its worker (Linux only).
     #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
     memory: u64,
 }
 
-/// What a sweep has found so far, and where that is written.
-struct Booking<'a> {
-    sweep: &'a Sweep,
+/// The results of a running sweep and the outputs that they are written to.
+struct SweepState<'a> {
+    sweep: &'a SweepArgs,
     system: System,
-    isolation: Arc<Isolation>,
+    runner: Arc<SeedRunner>,
     terminal: &'a mut Terminal,
     bar: ProgressBar,
-    summary: Summary,
-    log: Option<SweepLog>,
-    unwritten: Unwritten,
-    found: Found,
+    summary: SweepSummary,
+    log: Option<LogWriter>,
+    write_errors: WriteErrors,
+    results: SeedResults,
     failures: u64,
 }
 
-impl Sweep {
+impl SweepArgs {
     /// Runs every seed and prints the summary.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let scenario = self.subject.load()?;
-        let system = self.which.or_that_of(&scenario)?;
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let scenario = self.scenario_args.load()?;
+        let system = self.system_arg.resolve(&scenario)?;
         let scenario = &self.sim.apply(scenario, &[system])?;
-        let seeds = self.extent.seeds()?;
-        // One number: threads beyond the cores only make each seed slower.
+        let seeds = self.limits.seeds()?;
+        // Use one job count for everything: more threads than cores only slow down each seed.
         let jobs = self.jobs.count();
-        let isolation = Arc::new(self.isolation(scenario, system, seeds)?);
-        let watchdog = Duration::from_secs(self.watchdog);
-        // A process is killed on time by the thread that waits for it, four times for a seed of the sample.
-        let pool = Pool { jobs, watchdog: if self.in_process { watchdog } else { watchdog * 5 } };
-        let interrupt = Interrupt::listen()?;
+        let runner = Arc::new(self.seed_runner(scenario, system, seeds)?);
+        let seed_timeout = Duration::from_secs(self.seed_timeout);
+        // Workers are killed on time by the threads that wait for them, and a sampled seed waits up to four times, so
+        // this limit is only a backstop.
+        let pool = SweepConfig { jobs, seed_timeout: if self.in_process { seed_timeout } else { seed_timeout * 5 } };
+        let interrupt = InterruptFlag::install()?;
         let header = self.header(scenario, system, seeds);
-        let (log, before) = self.open_log(&header)?.unzip();
-        let before = before.unwrap_or_default();
-        let mut booking = Booking {
+        let (log, previous) = self.open_log(&header)?.unzip();
+        let previous = previous.unwrap_or_default();
+        let mut state = SweepState {
             sweep: self,
             system,
-            isolation: isolation.clone(),
+            runner: runner.clone(),
             log,
-            bar: terminal.progress(self.extent.progress(seeds), &title(scenario, system, 0)),
+            bar: terminal.progress(self.limits.progress_length(seeds), &title(scenario, system, 0)),
             terminal,
-            summary: Summary::of_sweep(&header, jobs),
-            unwritten: Unwritten::default(),
-            found: Found::default(),
+            summary: SweepSummary::from_header(&header, jobs),
+            write_errors: WriteErrors::default(),
+            results: SeedResults::default(),
             failures: 0,
         };
-        booking.recall(&before, scenario);
-        // Only their numbers are still needed: a night's outcomes are too much to hold.
-        let done: BTreeSet<u64> = before.entries.into_keys().collect();
+        state.restore(&previous, scenario);
+        // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
+        let done: BTreeSet<u64> = previous.entries.into_keys().collect();
         let started = Instant::now();
-        let mut wrong = None;
-        sweep_as_they_end(
+        let mut error = None;
+        sweep_unordered(
             seeds.iter().filter(move |seed| !done.contains(seed)),
             &pool,
-            move |seed| isolation.run(seed),
-            &|| if interrupt.is_asked() { Next::Stop } else { self.extent.next(started, 0) },
-            |seed, fate| {
-                wrong = booking.take(seed, fate, scenario).err();
-                booking.bar.inc(1);
-                // With neither a reader nor a file, the results of further seeds would be lost.
-                let nobody = booking.terminal.is_closed() && booking.log.is_none();
-                if wrong.is_some() || nobody { Next::Stop } else { self.extent.next(started, booking.failures) }
+            move |seed| runner.run(seed),
+            &|| if interrupt.is_set() { SweepControl::Stop } else { self.limits.next(started, 0) },
+            |seed, result| {
+                error = state.add_result(seed, result, scenario).err();
+                state.bar.inc(1);
+                // Without a reader or a log file, further results would be lost.
+                let is_unobserved = state.terminal.is_closed() && state.log.is_none();
+                if error.is_some() || is_unobserved {
+                    SweepControl::Stop
+                } else {
+                    self.limits.next(started, state.failures)
+                }
             },
         );
-        booking.bar.finish_and_clear();
-        if let Some(failure) = wrong {
+        state.bar.finish_and_clear();
+        if let Some(failure) = error {
             return Err(failure);
         }
-        let why =
-            if interrupt.is_asked() { Some("a signal".into()) } else { self.extent.end(started, booking.failures) };
-        booking.finish(started, seeds, why)
+        let stop_reason =
+            if interrupt.is_set() { Some("a signal".into()) } else { self.limits.stop_reason(started, state.failures) };
+        state.finish(started, seeds, stop_reason)
     }
 
-    /// The log, and what an earlier sweep has written to it.
-    fn open_log(&self, header: &Header) -> Result<Option<(SweepLog, Log)>, Failure> {
+    /// Opens the log, if one was requested, and returns it with the entries of an earlier sweep.
+    fn open_log(&self, header: &LogHeader) -> Result<Option<(LogWriter, ParsedLog)>, CliError> {
         let Some(path) = &self.out else { return Ok(None) };
         if self.resume {
-            return SweepLog::resume(path, header).map(Some);
+            return LogWriter::resume(path, header).map(Some);
         }
-        Ok(Some((SweepLog::create(path, header)?, Log::default())))
+        Ok(Some((LogWriter::create(path, header)?, ParsedLog::default())))
     }
 
-    fn isolation(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Result<Isolation, Failure> {
-        let sample = match (self.extent.is_open(), self.sample) {
-            // Nobody expects the digest of a run in real time to come again.
-            _ if !system.repeats() => Sample::of(seeds, Some(0)),
-            (false, count) => Sample::of(seeds, count),
-            (true, None) => Sample::EVERY_FIFTIETH,
-            (true, Some(_)) => return Err(Failure::Usage("--sample is spread over --seeds: give both".into())),
+    fn seed_runner(&self, scenario: &Scenario, system: System, seeds: SeedRange) -> Result<SeedRunner, CliError> {
+        let sample = match (self.limits.is_unbounded(), self.determinism_samples) {
+            // A real-time run is not expected to repeat its digest.
+            _ if !system.is_deterministic() => DeterminismSample::new(seeds, Some(0)),
+            (false, count) => DeterminismSample::new(seeds, count),
+            (true, None) => DeterminismSample::EVERY_FIFTIETH,
+            (true, Some(_)) => return Err(CliError::Usage("--determinism-samples requires --seeds".into())),
         };
-        let place = match (self.processes, self.in_process) {
-            (true, _) => Place::Beside(1),
-            (_, true) => Place::Here,
-            _ => Place::Beside(SEEDS_A_PROCESS),
+        let mode = match (self.processes, self.in_process) {
+            (true, _) => IsolationMode::Workers(1),
+            (_, true) => IsolationMode::InProcess,
+            _ => IsolationMode::Workers(SEEDS_PER_PROCESS),
         };
-        Ok(Isolation::new(
+        Ok(SeedRunner::new(
             scenario,
-            (system, self.subject.options()),
-            (place, sample),
-            // Expected violations need no file for each seed.
-            self.expect == Expect::Pass,
-            (Duration::from_secs(self.watchdog), self.memory),
+            (system, self.scenario_args.options()),
+            (mode, sample),
+            // Expected violations are not recorded.
+            self.expect == ExpectedVerdict::Pass,
+            (Duration::from_secs(self.seed_timeout), self.memory),
         ))
     }
 
-    fn header(&self, scenario: &Scenario, system: System, seeds: Seeds) -> Header {
-        Header {
+    fn header(&self, scenario: &Scenario, system: System, seeds: SeedRange) -> LogHeader {
+        LogHeader {
             scenario: scenario.name.clone(),
-            scenario_digest: digest::of(&scenario.to_toml()),
-            argument: self.subject.scenario.clone(),
+            scenario_digest: digest::compute(&scenario.to_toml()),
+            argument: self.scenario_args.scenario.clone(),
             system: system.name().into(),
             sim: scenario.simulator(),
             tolerate: tolerance(scenario, system.name()).cloned(),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
-            check_steps: self.subject.options().budget.steps,
-            build: build().into(),
-            part: self.extent.part(),
-            is_open: self.extent.is_open(),
+            check_steps: self.scenario_args.options().budget.steps,
+            build: build_id().into(),
+            part: self.limits.shard_info(),
+            is_open: self.limits.is_unbounded(),
         }
     }
 
     fn command(&self, scenario: &Scenario, system: System, seed: u64) -> String {
-        run_command(&quoted(&self.subject.scenario), system.name(), seed, scenario.simulator())
+        run_command(&shell_quote(&self.scenario_args.scenario), system.name(), seed, scenario.simulator())
     }
 }
 
-/// What the progress bar says.
+/// Returns the message of the progress bar.
 fn title(scenario: &Scenario, system: System, failures: u64) -> String {
     let title = format!("{} {system}", scenario.name);
-    if failures == 0 { title } else { format!("{title}, {}", count(failures, "failure")) }
+    if failures == 0 { title } else { format!("{title}, {}", pluralize(failures, "failure")) }
 }
 
-impl Booking<'_> {
-    /// Adds what was done before the sweep was resumed. Its failures have been told.
-    fn recall(&mut self, before: &Log, scenario: &Scenario) {
+impl SweepState<'_> {
+    /// Adds the results from before the sweep was resumed. Their failures have already been reported.
+    fn restore(&mut self, previous: &ParsedLog, scenario: &Scenario) {
         let (sweep, system) = (self.sweep, self.system);
-        self.found = recall(before, sweep.expect, &mut self.summary, &|seed| sweep.command(scenario, system, seed));
-        self.failures = self.found.troubles.iter().filter(|trouble| trouble.is_failure()).count() as u64;
-        self.summary.resume();
-        self.bar.set_position(before.entries.len() as u64);
+        self.results =
+            classify_log(previous, sweep.expect, &mut self.summary, &|seed| sweep.command(scenario, system, seed));
+        self.failures = self.results.failures.iter().filter(|failure| failure.is_failure()).count() as u64;
+        self.summary.mark_resumed();
+        self.bar.set_position(previous.entries.len() as u64);
         self.bar.reset_eta();
         self.bar.set_message(title(scenario, system, self.failures));
         self.bar.tick();
     }
 
-    /// Prints the summary, and how to go on if the sweep was stopped before its last seed.
-    fn finish(self, started: Instant, seeds: Seeds, why: Option<String>) -> Result<Exit, Failure> {
-        let Booking { sweep, terminal, mut summary, log, mut unwritten, mut found, .. } = self;
-        let asked = if sweep.extent.is_open() { summary.seeds } else { seeds.count() };
-        summary.finish(started.elapsed(), asked);
-        // Time or failures may have been up just as the last seed ended: that stopped nothing.
-        let is_whole = !sweep.extent.is_open() && summary.not_run == 0;
-        summary.stopped = why.filter(|_| !is_whole);
-        found.set_aside_tolerated(&summary);
-        let is_complete = log.is_none_or(SweepLog::finish);
+    /// Prints the summary and, if the sweep stopped early, the command that resumes it.
+    fn finish(
+        self,
+        started: Instant,
+        seeds: SeedRange,
+        stop_reason: Option<String>,
+    ) -> Result<CommandStatus, CliError> {
+        let SweepState { sweep, terminal, mut summary, log, mut write_errors, mut results, .. } = self;
+        let requested = if sweep.limits.is_unbounded() { summary.seeds } else { seeds.count() };
+        summary.finish(started.elapsed(), requested);
+        // A limit that was reached as the last seed finished did not stop the sweep.
+        let ran_all_seeds = !sweep.limits.is_unbounded() && summary.not_run == 0;
+        summary.stopped = stop_reason.filter(|_| !ran_all_seeds);
+        results.extract_tolerated(&summary);
+        let is_complete = log.is_none_or(LogWriter::finish);
         summary.resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
         terminal.report(&summary)?;
-        sweep.reports.write(&summary, &found, &mut unwritten, terminal)?;
-        let exit = unwritten.exit(sweep.expect.exit(&summary));
-        Ok(if is_complete || exit == Exit::Violation { exit } else { Exit::Harness })
+        sweep.reports.write(&summary, &results, &mut write_errors, terminal)?;
+        let exit = write_errors.status(sweep.expect.status(&summary));
+        Ok(if is_complete || exit == CommandStatus::Violation { exit } else { CommandStatus::Harness })
     }
 
-    /// Adds one seed, in the order in which they end, and reports at once what is wrong with it.
-    fn take(&mut self, seed: u64, fate: Fate<Result<Done, NoRun>>, scenario: &Scenario) -> Result<(), Failure> {
-        let (how, why) = match fate {
-            Fate::Done(Ok(done)) => return self.ran(seed, &done, scenario),
-            Fate::Done(Err(NoRun::Refused(why))) | Fate::Panicked(why) => (How::Refused, format!("harness: {why}")),
-            Fate::Done(Err(NoRun::Died(why))) => {
-                let bound = format!(" (--memory allows {} MiB)", self.sweep.memory);
-                let hint = if why.contains("memory allocation of") { bound.as_str() } else { "" };
-                (How::Died, format!("harness: {why}{hint}"))
+    /// Adds the result of a finished seed, and reports any failure immediately.
+    fn add_result(
+        &mut self,
+        seed: u64,
+        result: SeedResult<Result<CompletedSeed, SeedError>>,
+        scenario: &Scenario,
+    ) -> Result<(), CliError> {
+        let (cause, reason) = match result {
+            SeedResult::Completed(Ok(done)) => return self.add_outcome(seed, &done, scenario),
+            SeedResult::Completed(Err(SeedError::Refused(reason))) | SeedResult::Panicked(reason) => {
+                (AbortReason::Refused, format!("harness: {reason}"))
             }
-            Fate::Hung | Fate::Done(Err(NoRun::Hung)) => {
-                (How::Hung, format!("hung for more than {} s", self.sweep.watchdog))
+            SeedResult::Completed(Err(SeedError::Crashed(reason))) => {
+                let bound = format!(" (--memory allows {} MiB)", self.sweep.memory);
+                let hint = if reason.contains("memory allocation of") { bound.as_str() } else { "" };
+                (AbortReason::Died, format!("harness: {reason}{hint}"))
+            }
+            SeedResult::Hung | SeedResult::Completed(Err(SeedError::TimedOut)) => {
+                (AbortReason::Hung, format!("timed out after {} s", self.sweep.seed_timeout))
             }
         };
-        self.summary.add_none(how);
-        let none = NoOutcome { seed, how, why };
+        self.summary.add_aborted(cause);
+        let aborted = AbortedSeed { seed, cause, reason };
         if let Some(log) = &mut self.log {
-            log.add(seed, Err(&none));
+            log.add(seed, Err(&aborted));
         }
         let replay = self.sweep.command(scenario, self.system, seed);
-        self.tell(Trouble::of_the_harness(seed, none.why, replay), scenario)
+        self.report_failure(SeedFailure::harness_error(seed, aborted.reason, replay), scenario)
     }
 
     /// Adds a seed that has an outcome.
-    fn ran(&mut self, seed: u64, done: &Done, scenario: &Scenario) -> Result<(), Failure> {
-        self.summary.add(&done.outcome);
+    fn add_outcome(&mut self, seed: u64, completed: &CompletedSeed, scenario: &Scenario) -> Result<(), CliError> {
+        self.summary.add(&completed.outcome);
         if let Some(log) = &mut self.log {
-            log.add(seed, Ok(&done.line));
+            log.add(seed, Ok(&completed.line));
         }
-        if let Some(compared) = &done.compared {
-            self.summary.add_compared(seed, compared.is_ok());
-            if let Err(why) = compared {
+        if let Some(compared) = &completed.determinism {
+            self.summary.add_determinism_check(seed, compared.is_ok());
+            if let Err(reason) = compared {
                 let replay = format!("{} --check-determinism", self.sweep.command(scenario, self.system, seed));
-                self.tell(Trouble::of_the_harness(seed, why.clone(), replay), scenario)?;
+                self.report_failure(SeedFailure::harness_error(seed, reason.clone(), replay), scenario)?;
             }
         }
-        let Some(trouble) = self.sweep.expect.trouble(&done.outcome, &self.summary) else {
-            self.found.fine.push(seed);
+        let Some(failure) = self.sweep.expect.classify(&completed.outcome, &self.summary) else {
+            self.results.expected.push(seed);
             return Ok(());
         };
-        let replay = match &done.recording {
-            Some(text) if self.isolation.recorded.load(Ordering::Relaxed) < FILES => {
-                self.record(&done.outcome, text)?
+        let replay = match &completed.recording {
+            Some(text) if self.runner.recorded.load(Ordering::Relaxed) < MAX_RECORDINGS => {
+                self.record(&completed.outcome, text)?
             }
             _ => None,
         };
         let replay = replay.unwrap_or_else(|| self.sweep.command(scenario, self.system, seed));
-        self.tell(Trouble { replay, ..trouble }, scenario)
+        self.report_failure(SeedFailure { replay, ..failure }, scenario)
     }
 
-    /// Records a violation and returns the command that replays it. It stays a violation if it cannot be recorded.
-    fn record(&mut self, outcome: &Outcome, text: &str) -> Result<Option<String>, Failure> {
-        let name = recording::named((&outcome.scenario, &outcome.system, outcome.seed), "", text);
-        let path = Path::new(FOLDER).join(name);
-        if let Err(error) = write_whole(&path, text) {
-            // One warning is enough: the others would fail alike.
-            self.isolation.recorded.store(FILES, Ordering::Relaxed);
-            return self.bar.suspend(|| self.unwritten.attempt::<String>(Err(error.into()), ELSEWHERE));
+    /// Records a violation and returns the command that replays it, or `None` if it cannot be recorded.
+    fn record(&mut self, outcome: &RunOutcome, text: &str) -> Result<Option<String>, CliError> {
+        let name = recording::file_name_from_parts((&outcome.scenario, &outcome.system, outcome.seed), "", text);
+        let path = Path::new(RECORDINGS_DIR).join(name);
+        if let Err(error) = write_atomic(&path, text) {
+            // Warn only once, because later recordings would fail in the same way.
+            self.runner.recorded.store(MAX_RECORDINGS, Ordering::Relaxed);
+            return self
+                .bar
+                .suspend(|| self.write_errors.warn_on_error::<String>(Err(error.into()), UNWRITABLE_DIR_HINT));
         }
-        self.isolation.recorded.fetch_add(1, Ordering::Relaxed);
+        self.runner.recorded.fetch_add(1, Ordering::Relaxed);
         Ok(Some(recordings::replay_command(&path)))
     }
 
-    /// Says what is wrong with a seed, and counts it on the bar.
-    fn tell(&mut self, trouble: Trouble, scenario: &Scenario) -> Result<(), Failure> {
+    /// Prints a seed's failure and counts it in the progress bar.
+    fn report_failure(&mut self, failure: SeedFailure, scenario: &Scenario) -> Result<(), CliError> {
         let terminal = &mut *self.terminal;
-        self.bar.suspend(|| terminal.report(&trouble))?;
-        self.failures += u64::from(trouble.is_failure());
-        self.found.troubles.push(trouble);
+        self.bar.suspend(|| terminal.report(&failure))?;
+        self.failures += u64::from(failure.is_failure());
+        self.results.failures.push(failure);
         self.bar.set_message(title(scenario, self.system, self.failures));
         Ok(())
     }
 }
 
-/// The command line of this process, with `--resume`.
+/// Returns this process's command line with `--resume` added.
 fn resume_command() -> String {
-    let mut words: Vec<String> = std::env::args().skip(1).map(|word| quoted(&word)).collect();
-    if !words.iter().any(|word| word == "--resume") {
-        words.push("--resume".into());
+    let mut args: Vec<String> = std::env::args().skip(1).map(|arg| shell_quote(&arg)).collect();
+    if !args.iter().any(|arg| arg == "--resume") {
+        args.push("--resume".into());
     }
-    format!("{} {}", Program::current(), words.join(" "))
+    format!("{} {}", Program::current(), args.join(" "))
 }

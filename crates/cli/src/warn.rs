@@ -1,10 +1,9 @@
-//! What is said on stderr: warnings, and why a command could not do its work.
+//! Warnings and errors on stderr.
 
-use schism::history::visible::visible;
+use schism::history::escape::escape_control_chars;
 use std::io::{Write, stderr};
 
-/// Says something on stderr, whatever acts on a terminal written out. Where that is closed or full, nobody is left to
-/// tell.
+/// Prints a line to stderr, with control characters escaped. Write errors are ignored, because they cannot be reported.
 pub fn warn(text: &str) {
-    let _ = writeln!(stderr().lock(), "{}", visible(text));
+    let _ = writeln!(stderr().lock(), "{}", escape_control_chars(text));
 }

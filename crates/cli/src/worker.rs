@@ -1,33 +1,34 @@
-//! `schism worker`: runs seeds for a sweep or a determinism check, one after the other. Not for people.
+//! `schism worker`: an internal command that runs seeds sequentially for a sweep or a determinism check.
 //!
-//! It reads a [`Setup`], and then answers each [`Request`] with a [`Reply`], or with the reason why the seed has no outcome.
+//! A worker reads a [`WorkerSetup`] and then responds to each [`SeedRequest`] with a [`SeedResponse`] or an error
+//! message.
 
-use super::exit::{Exit, Failure};
-use super::interrupt::Interrupt;
-use super::options;
-use schism::report::{json, recording};
-use schism::run::{Options, System, Verdict, run};
+use super::exit::{CliError, CommandStatus};
+use super::interrupt::InterruptFlag;
+use super::run_options;
+use schism::report::{json_lines, recording};
+use schism::run::{RunOptions, System, Verdict, run};
 use schism::scenario::Scenario;
-use schism::sweep::said;
-use schism::sweep::worker::{self, Worker, WorkerError};
+use schism::sweep::panic_message;
+use schism::sweep::worker::{self, WorkerError, WorkerProcess};
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 
-/// The part of the work that all seeds share.
+/// The configuration shared by all seeds of a worker.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Setup {
+pub(crate) struct WorkerSetup {
     /// The scenario, as TOML.
     scenario: String,
     system: String,
     check_steps: u64,
-    /// The most memory that the worker may map, in MiB.
+    /// The worker's address space limit, in MiB.
     memory_mb: Option<u64>,
 }
 
-/// A seed to run.
+/// A request to run one seed.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct Request {
+pub(crate) struct SeedRequest {
     pub seed: u64,
     /// Whether to return the recording of a violation.
     pub record: bool,
@@ -35,22 +36,27 @@ pub(crate) struct Request {
     pub trace: bool,
 }
 
-/// The result of a seed that ran to its end.
+/// The result of a seed that ran to completion.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Reply {
-    /// The outcome, as a line of a log.
+pub(crate) struct SeedResponse {
+    /// The outcome serialized as a log line.
     pub outcome: String,
-    /// The run in explicit form, as TOML.
+    /// The recording, as TOML.
     pub recording: Option<String>,
     /// The contents of a trace file.
     pub trace: Option<Vec<u8>>,
 }
 
-impl Setup {
-    pub(crate) fn new(scenario: &Scenario, system: System, options: &Options, memory_mb: Option<u64>) -> Setup {
-        // The nodes of a program would inherit the limit, and some runtimes map far more than they use.
+impl WorkerSetup {
+    pub(crate) fn new(
+        scenario: &Scenario,
+        system: System,
+        options: &RunOptions,
+        memory_mb: Option<u64>,
+    ) -> WorkerSetup {
+        // External programs would inherit the limit, and some runtimes map far more memory than they use.
         let memory_mb = memory_mb.filter(|_| system.program().is_none());
-        Setup {
+        WorkerSetup {
             scenario: scenario.to_toml(),
             system: system.name().into(),
             check_steps: options.budget.steps,
@@ -59,61 +65,65 @@ impl Setup {
     }
 
     /// Starts a worker with a [`command`], and sends it this setup.
-    pub(crate) fn spawn(&self, command: Command, on_stderr: fn(&str)) -> Result<Worker, WorkerError> {
-        let mut worker = Worker::spawn(command, on_stderr)?;
+    pub(crate) fn spawn(&self, command: Command, on_stderr: fn(&str)) -> Result<WorkerProcess, WorkerError> {
+        let mut worker = WorkerProcess::spawn(command, on_stderr)?;
         worker.send(self);
         Ok(worker)
     }
 }
 
-impl Request {
-    /// Runs the seed in this process. The error says why the harness refused or panicked.
-    pub(crate) fn run(self, scenario: &Scenario, system: System, options: &Options) -> Result<Reply, String> {
+impl SeedRequest {
+    /// Runs the seed in this process. Returns the message of any error or panic.
+    pub(crate) fn run(self, scenario: &Scenario, system: System, options: &RunOptions) -> Result<SeedResponse, String> {
         let run = catch_unwind(AssertUnwindSafe(|| run(scenario, system, self.seed, options)));
-        let run = run.map_err(|payload| said(payload.as_ref()))?.map_err(|error| error.to_string())?;
-        Ok(Reply {
-            outcome: json::outcome(&run.outcome),
-            recording: (self.record && run.outcome.verdict == Verdict::Violation).then(|| run.recording().to_toml()),
-            trace: self.trace.then(|| recording::encode(&run.trace, "")),
+        let run = run.map_err(|payload| panic_message(payload.as_ref()))?.map_err(|error| error.to_string())?;
+        Ok(SeedResponse {
+            outcome: json_lines::outcome_to_json_line(&run.outcome),
+            recording: (self.record && run.outcome.verdict == Verdict::Violation).then(|| run.to_recording().to_toml()),
+            trace: self.trace.then(|| recording::encode_trace(&run.trace, "")),
         })
     }
 }
 
-/// The command that starts a worker.
+/// Returns the command that starts a worker.
 pub(crate) fn command() -> Command {
-    // The program that runs now, even if a build has replaced its file meanwhile.
+    // Use the running executable, even if a rebuild has since replaced its file.
     let program = if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() };
     let mut command = Command::new(program.unwrap_or_else(|_| "schism".into()));
-    command.arg("worker").env_remove(schism::rng::seeds::SEEDS).env_remove(schism::rng::seeds::SEED);
+    command.arg("worker").env_remove(schism::rng::seeds::SEEDS_ENV_VAR).env_remove(schism::rng::seeds::SEED_ENV_VAR);
     command
 }
 
-/// Answers requests until standard input ends.
-pub(crate) fn serve() -> Result<Exit, Failure> {
-    Interrupt::leave_to_parent()?;
-    let setup: Setup = worker::read_setup().map_err(Failure::input)?;
-    bound_memory(setup.memory_mb)?;
+/// Serves requests until standard input is closed.
+pub(crate) fn serve() -> Result<CommandStatus, CliError> {
+    InterruptFlag::ignore_in_child()?;
+    let setup: WorkerSetup = worker::read_setup().map_err(CliError::input)?;
+    limit_memory(setup.memory_mb)?;
     let scenario = Scenario::parse("the scenario of the sweep", &setup.scenario)?;
-    let system = System::named(&setup.system).map_err(Failure::input)?;
-    let options = options(Some(setup.check_steps));
-    for request in worker::requests::<Request>() {
-        worker::reply(&request.map_err(Failure::input)?.run(&scenario, system, &options))?;
+    let system = System::from_trusted_name(&setup.system).map_err(CliError::input)?;
+    let options = run_options(Some(setup.check_steps));
+    for request in worker::read_requests::<SeedRequest>() {
+        worker::send_reply(&request.map_err(CliError::input)?.run(&scenario, system, &options))?;
     }
-    Ok(Exit::Expected)
+    Ok(CommandStatus::Expected)
 }
 
-/// Limits the memory that this process may map: beyond that an allocation fails, which ends it. Only Linux enforces it.
+/// Limits this process's address space to `memory_mb` MiB. An allocation beyond the limit aborts the process. Only
+/// Linux enforces this.
+///
+/// # Errors
+/// Returns an error if the limit cannot be set.
 #[cfg(target_os = "linux")]
-pub fn bound_memory(memory_mb: Option<u64>) -> Result<(), Failure> {
+pub fn limit_memory(memory_mb: Option<u64>) -> Result<(), CliError> {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Some(bytes) = memory_mb.map(|megabytes| megabytes.saturating_mul(1 << 20)) else { return Ok(()) };
     let maximum = getrlimit(Resource::As).maximum;
     let bytes = maximum.map_or(bytes, |maximum| maximum.min(bytes));
-    let refused = |error| Failure::Harness(format!("memory cannot be bounded to {bytes} bytes: {error}"));
-    setrlimit(Resource::As, Rlimit { current: Some(bytes), maximum }).map_err(refused)
+    let limit_error = |error| CliError::Harness(format!("cannot limit memory to {bytes} bytes: {error}"));
+    setrlimit(Resource::As, Rlimit { current: Some(bytes), maximum }).map_err(limit_error)
 }
 
 #[cfg(not(target_os = "linux"))]
-pub fn bound_memory(_memory_mb: Option<u64>) -> Result<(), Failure> {
+pub fn limit_memory(_memory_mb: Option<u64>) -> Result<(), CliError> {
     Ok(())
 }

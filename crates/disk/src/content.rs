@@ -1,36 +1,36 @@
-//! The bytes of a file: pages, of which those that hold only zeros since nobody wrote them are not there.
+//! Sparse file contents, in which pages that were never written are not stored.
 
 use std::collections::BTreeMap;
 
-/// Bytes of a page.
-pub const PAGE: u64 = 4096;
+/// The size of a page, in bytes.
+pub const PAGE_SIZE: u64 = 4096;
 
-type Page = Box<[u8; PAGE as usize]>;
+type Page = Box<[u8; PAGE_SIZE as usize]>;
 
-/// What a file holds, however long it is. Bytes that were never written are zeros.
+/// The bytes of a sparse file, without a length. Bytes that were never written read as zeros.
 #[derive(Default, Clone)]
-pub struct Content(BTreeMap<u64, Page>);
+pub struct SparseContent(BTreeMap<u64, Page>);
 
-/// Bytes that lay at a place.
-pub type Piece = (u64, Vec<u8>);
+/// A run of bytes with its offset in the file.
+pub type Extent = (u64, Vec<u8>);
 
-/// The parts of a range in each page: the page's number, and from and to where in it.
-fn parts(from: u64, to: u64) -> impl Iterator<Item = (u64, usize, usize)> {
-    (from / PAGE..to.div_ceil(PAGE)).map(move |page| {
-        let start = page * PAGE;
-        (page, from.saturating_sub(start) as usize, (to - start).min(PAGE) as usize)
+/// Splits a byte range into (page number, start offset, end offset) for each page that it touches.
+fn page_ranges(from: u64, to: u64) -> impl Iterator<Item = (u64, usize, usize)> {
+    (from / PAGE_SIZE..to.div_ceil(PAGE_SIZE)).map(move |page| {
+        let start = page * PAGE_SIZE;
+        (page, from.saturating_sub(start) as usize, (to - start).min(PAGE_SIZE) as usize)
     })
 }
 
-impl Content {
-    /// How many pages are there.
-    pub fn pages(&self) -> u64 {
+impl SparseContent {
+    /// Returns the number of allocated pages.
+    pub fn page_count(&self) -> u64 {
         self.0.len() as u64
     }
 
-    /// Adds the bytes of a range to `out`.
+    /// Appends the bytes in `from..to` to `out`.
     pub fn read(&self, from: u64, to: u64, out: &mut Vec<u8>) {
-        for (page, start, end) in parts(from, to) {
+        for (page, start, end) in page_ranges(from, to) {
             match self.0.get(&page) {
                 Some(bytes) => out.extend_from_slice(&bytes[start..end]),
                 None => out.resize(out.len() + end - start, 0),
@@ -38,49 +38,49 @@ impl Content {
         }
     }
 
-    /// Puts bytes at a place.
-    pub fn write(&mut self, at: u64, bytes: &[u8]) {
+    /// Writes `bytes` at `offset`.
+    pub fn write(&mut self, offset: u64, bytes: &[u8]) {
         let mut rest = bytes;
-        for (page, start, end) in parts(at, at + bytes.len() as u64) {
-            let (now, later) = rest.split_at(end - start);
-            self.0.entry(page).or_insert_with(|| Box::new([0; PAGE as usize]))[start..end].copy_from_slice(now);
-            rest = later;
+        for (page, start, end) in page_ranges(offset, offset + bytes.len() as u64) {
+            let (chunk, remainder) = rest.split_at(end - start);
+            self.0.entry(page).or_insert_with(|| Box::new([0; PAGE_SIZE as usize]))[start..end].copy_from_slice(chunk);
+            rest = remainder;
         }
     }
 
-    /// A copy of what is there in a range, without what was never written.
-    pub fn pieces(&self, from: u64, to: u64) -> Vec<Piece> {
+    /// Returns a copy of the allocated parts of `from..to`.
+    pub fn extents(&self, from: u64, to: u64) -> Vec<Extent> {
         if from >= to {
             return Vec::new();
         }
-        let there = self.0.range(from / PAGE..to.div_ceil(PAGE));
-        there
+        let pages = self.0.range(from / PAGE_SIZE..to.div_ceil(PAGE_SIZE));
+        pages
             .map(|(page, bytes)| {
-                let (start, end) = (from.max(page * PAGE), to.min((page + 1) * PAGE));
-                (start, bytes[(start - page * PAGE) as usize..(end - page * PAGE) as usize].to_vec())
+                let (start, end) = (from.max(page * PAGE_SIZE), to.min((page + 1) * PAGE_SIZE));
+                (start, bytes[(start - page * PAGE_SIZE) as usize..(end - page * PAGE_SIZE) as usize].to_vec())
             })
             .collect()
     }
 
-    /// Makes a range zeros, and frees its pages.
+    /// Zeroes `from..to` and frees the pages that it covers completely.
     pub fn clear(&mut self, from: u64, to: u64) {
         if from >= to {
             return;
         }
-        let inner = from.div_ceil(PAGE)..(to / PAGE).max(from.div_ceil(PAGE));
-        let gone: Vec<u64> = self.0.range(inner).map(|(page, _)| *page).collect();
-        gone.iter().for_each(|page| drop(self.0.remove(page)));
-        for edge in [from / PAGE, (to - 1) / PAGE] {
+        let inner = from.div_ceil(PAGE_SIZE)..(to / PAGE_SIZE).max(from.div_ceil(PAGE_SIZE));
+        let freed: Vec<u64> = self.0.range(inner).map(|(page, _)| *page).collect();
+        freed.iter().for_each(|page| drop(self.0.remove(page)));
+        for edge in [from / PAGE_SIZE, (to - 1) / PAGE_SIZE] {
             if let Some(bytes) = self.0.get_mut(&edge) {
-                let (start, end) = (from.max(edge * PAGE), to.min((edge + 1) * PAGE));
-                bytes[(start - edge * PAGE) as usize..(end - edge * PAGE) as usize].fill(0);
+                let (start, end) = (from.max(edge * PAGE_SIZE), to.min((edge + 1) * PAGE_SIZE));
+                bytes[(start - edge * PAGE_SIZE) as usize..(end - edge * PAGE_SIZE) as usize].fill(0);
             }
         }
     }
 
-    /// The first place from `from` on, and before `end`, that is in a page (`data`), or is in none.
+    /// Returns the first offset in `from..end` that is in an allocated page if `data` is set, or in a hole otherwise.
     pub fn seek(&self, from: u64, end: u64, data: bool) -> Option<u64> {
-        let first = from / PAGE;
+        let first = from / PAGE_SIZE;
         let found = match data {
             true => self.0.range(first..).next().map(|(page, _)| *page),
             false => {
@@ -88,6 +88,6 @@ impl Content {
                 Some(first + run as u64)
             }
         };
-        found.map(|page| from.max(page * PAGE)).filter(|at| *at < end)
+        found.map(|page| from.max(page * PAGE_SIZE)).filter(|at| *at < end)
     }
 }

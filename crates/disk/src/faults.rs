@@ -1,103 +1,105 @@
-//! What is wrong with a disk, and which of its operations that strikes.
+//! Disk faults, and the selection of the operations that they affect.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-/// What is wrong with a disk now.
+/// The faults that are currently active on a disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Faults {
-    /// How long each sync takes.
-    pub sync_takes: Duration,
-    /// Reads, changes and syncs fail.
+pub struct DiskFaults {
+    /// The duration of each sync.
+    pub sync_latency: Duration,
+    /// Whether reads, writes and syncs fail.
     pub fails: bool,
-    /// Changes that need more space fail.
+    /// Whether changes that need more space fail.
     pub full: bool,
-    /// Syncs are reported as done, and are not.
+    /// Whether syncs report success without making data durable.
     pub loses_syncs: bool,
-    /// Probability that a read comes back with a flipped bit, in parts per million.
+    /// The probability that a read returns a flipped bit, in parts per million.
     pub corrupt_ppm: u32,
-    /// Single operations that fail: by a number of the caller's, the n-th write or sync since that number is here.
+    /// Individual operations that fail. Each entry maps a fault ID chosen by the caller to `n`, and fails the `n`th
+    /// write or sync after the entry was added.
     pub fails_at: BTreeMap<u32, u64>,
-    /// The power goes at a write or sync.
-    pub power_at: Option<PowerAt>,
-    /// When the power goes, some of what was not synced has reached the disk all the same, by sectors.
+    /// The write or sync at which the power fails, if any.
+    pub power_at: Option<PowerLossPoint>,
+    /// Whether a power loss preserves a random subset of the unsynced sectors.
     pub torn: bool,
 }
 
-/// The write or sync at which the power of a disk goes.
+/// The write or sync at which a disk loses power.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PowerAt {
-    /// Whose it is: a number of the caller's.
-    pub whose: u32,
-    /// Which one since it is here, from 1.
+pub struct PowerLossPoint {
+    /// A fault ID chosen by the caller.
+    pub fault_id: u32,
+    /// The position of the operation, counting from 1 when the fault starts.
     pub nth: u64,
-    /// Counted from the next seek on instead: the next write that does not go on where the last one ended. There a process begins,
-    /// or leaves one thing on its disk for another: a full journal for a new one, data for the header that says where they are.
+    /// Whether to count from the next seek instead, that is, from the next write that does not continue the previous
+    /// one. A seek marks the start of a process or a switch between structures, such as from a full journal to a new
+    /// one or from data to the header that points to it.
     pub from_seek: bool,
 }
 
-/// What becomes of a write or sync.
+/// The outcome of a write or sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
-    /// It is made.
+pub enum IoOutcome {
+    /// The operation succeeds.
     Done,
-    /// It fails.
-    Fails,
-    /// The power goes: while a write is under way, and before a sync is done.
-    PowerGoes,
+    /// The operation fails with an I/O error.
+    Failed,
+    /// The power fails during the write, or before the sync completes.
+    PowerLost,
 }
 
-/// Counts the operations of a disk.
+/// Counts the writes and syncs of a disk and decides which of them faults affect.
 #[derive(Debug, Default)]
-pub struct Counter {
+pub struct OperationCounter {
     operations: u64,
-    /// The file that was written last, and where that ended.
-    end: Option<(u64, u64)>,
-    /// The numbers of those at which something happens, by whose they are.
+    /// The file and end offset of the last write.
+    last_write_end: Option<(u64, u64)>,
+    /// The absolute numbers of the operations that fail, by fault ID.
     fails_at: BTreeMap<u32, u64>,
-    /// The number is not known before the seek from which it counts.
-    power_at: Option<(PowerAt, Option<u64>)>,
+    /// The pending power loss and its absolute operation number, which is unknown until the seek from which it counts.
+    power_at: Option<(PowerLossPoint, Option<u64>)>,
 }
 
-impl Counter {
-    /// These faults hold from now on; see [`Faults`].
-    pub fn changed(&mut self, fails_at: &BTreeMap<u32, u64>, power_at: Option<PowerAt>) {
+impl OperationCounter {
+    /// Replaces the active faults; see [`DiskFaults`]. Faults that were already active keep their position.
+    pub fn set_faults(&mut self, fails_at: &BTreeMap<u32, u64>, power_at: Option<PowerLossPoint>) {
         let (known, now) = (std::mem::take(&mut self.fails_at), self.operations);
-        let at = |whose: &u32, nth: &u64| known.get(whose).copied().unwrap_or(now + nth);
-        self.fails_at = fails_at.iter().map(|(whose, nth)| (*whose, at(whose, nth))).collect();
+        let at = |fault_id: &u32, nth: &u64| known.get(fault_id).copied().unwrap_or(now + nth);
+        self.fails_at = fails_at.iter().map(|(fault_id, nth)| (*fault_id, at(fault_id, nth))).collect();
         let armed = self.power_at;
         self.power_at = power_at.map(|new| {
-            let same = armed.filter(|(known, _)| known.whose == new.whose);
+            let same = armed.filter(|(known, _)| known.fault_id == new.fault_id);
             same.unwrap_or((new, (!new.from_seek).then_some(now + new.nth)))
         });
     }
 
-    /// Another process has the disk: its first write goes on nowhere.
-    pub fn process_begins(&mut self) {
-        self.end = None;
+    /// Records that a new process uses the disk, so that its first write counts as a seek.
+    pub fn reset_write_position(&mut self) {
+        self.last_write_end = None;
     }
 
-    /// Writes and syncs so far.
+    /// Returns the number of writes and syncs so far.
     pub fn operations(&self) -> u64 {
         self.operations
     }
 
-    /// Counts a write or sync. `written`: the file, and the part of it that a write concerns.
-    pub fn count(&mut self, written: Option<(u64, Range<u64>)>) -> Fate {
+    /// Counts a write or sync and returns its outcome. For a write, `written` is the file and the byte range.
+    pub fn record(&mut self, written: Option<(u64, Range<u64>)>) -> IoOutcome {
         self.operations += 1;
         if let Some((file, Range { start, end })) = written
-            && self.end.replace((file, end)) != Some((file, start))
-            && let Some((PowerAt { nth, .. }, at @ None)) = &mut self.power_at
+            && self.last_write_end.replace((file, end)) != Some((file, start))
+            && let Some((PowerLossPoint { nth, .. }, at @ None)) = &mut self.power_at
         {
             *at = Some(self.operations + *nth - 1);
         }
         if self.power_at.is_some_and(|(_, at)| at.is_some_and(|at| self.operations >= at)) {
-            return Fate::PowerGoes;
+            return IoOutcome::PowerLost;
         }
         match self.fails_at.values().any(|at| *at == self.operations) {
-            true => Fate::Fails,
-            false => Fate::Done,
+            true => IoOutcome::Failed,
+            false => IoOutcome::Done,
         }
     }
 }
@@ -106,27 +108,33 @@ impl Counter {
 mod tests {
     use super::*;
 
-    /// Which of these operations the power does not survive; each is the write of a range, or a sync.
-    fn strikes(nth: u64, from_seek: bool, operations: &[Option<Range<u64>>]) -> Option<usize> {
-        let mut counter = Counter::default();
-        assert_eq!(counter.count(Some((0, 0..9))), Fate::Done);
-        counter.changed(&BTreeMap::new(), Some(PowerAt { whose: 3, nth, from_seek }));
-        operations.iter().position(|range| counter.count(range.clone().map(|range| (0, range))) == Fate::PowerGoes)
+    /// Returns the index of the operation at which the power fails. Each operation is a write of a range, or `None` for
+    /// a sync.
+    fn power_loss_index(nth: u64, from_seek: bool, operations: &[Option<Range<u64>>]) -> Option<usize> {
+        let mut counter = OperationCounter::default();
+        assert_eq!(counter.record(Some((0, 0..9))), IoOutcome::Done);
+        counter.set_faults(&BTreeMap::new(), Some(PowerLossPoint { fault_id: 3, nth, from_seek }));
+        operations
+            .iter()
+            .position(|range| counter.record(range.clone().map(|range| (0, range))) == IoOutcome::PowerLost)
     }
 
     #[test]
-    fn power_goes_at_an_operation_counted_from_now_or_from_a_seek() {
+    fn power_loss_is_counted_from_now_or_from_the_next_seek() {
         let journal = [Some(9..12), None, Some(12..15), None, Some(0..2), None, Some(15..18), None];
-        assert_eq!([1, 2, 8, 9].map(|nth| strikes(nth, false, &journal)), [Some(0), Some(1), Some(7), None]);
-        assert_eq!([1, 2, 4, 5].map(|nth| strikes(nth, true, &journal)), [Some(4), Some(5), Some(7), None]);
+        assert_eq!([1, 2, 8, 9].map(|nth| power_loss_index(nth, false, &journal)), [Some(0), Some(1), Some(7), None]);
+        assert_eq!([1, 2, 4, 5].map(|nth| power_loss_index(nth, true, &journal)), [Some(4), Some(5), Some(7), None]);
     }
 
     #[test]
-    fn the_first_write_of_a_process_is_a_seek() {
-        let mut counter = Counter::default();
-        counter.count(Some((0, 0..9)));
-        counter.process_begins();
-        counter.changed(&BTreeMap::new(), Some(PowerAt { whose: 3, nth: 1, from_seek: true }));
-        assert_eq!([None, Some((0, 9..12))].map(|written| counter.count(written)), [Fate::Done, Fate::PowerGoes]);
+    fn first_write_of_a_process_is_a_seek() {
+        let mut counter = OperationCounter::default();
+        counter.record(Some((0, 0..9)));
+        counter.reset_write_position();
+        counter.set_faults(&BTreeMap::new(), Some(PowerLossPoint { fault_id: 3, nth: 1, from_seek: true }));
+        assert_eq!(
+            [None, Some((0, 9..12))].map(|written| counter.record(written)),
+            [IoOutcome::Done, IoOutcome::PowerLost]
+        );
     }
 }

@@ -1,42 +1,41 @@
-//! A file: what readers see, and how to get back to what of it is durable.
+//! A file that can roll back to its durable state.
 //!
-//! What each unsynced change overwrote is kept until a sync makes the change durable: a sync forgets, and copies nothing. A power loss
-//! takes all of them back, and then makes those again that had reached the disk.
+//! The bytes that each unsynced change overwrote are kept in an undo log, so a sync only has to discard the log. A
+//! power loss undoes all unsynced changes and then reapplies those that had reached the disk.
 
-use super::content::{Content, PAGE, Piece};
-use super::draw::{below, draw};
-use super::promise::{Promise, Reached};
+use super::content::{Extent, PAGE_SIZE, SparseContent};
+use super::crash_model::{CrashModel, DurableHorizon};
+use super::random::{keyed_random, scale_below};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The unit in which a disk writes: a torn write ends at a multiple of it.
-const SECTOR: u64 = 512;
-/// How much is kept of what unsynced changes overwrote, in bytes, and how many changes. Beyond that the oldest are taken as
-/// durable: a kernel writes back, too, when too much is dirty.
-const MOST_KEPT: usize = 64 << 20;
-const MOST_CHANGES: usize = 1 << 20;
+/// The unit of atomic writes. A torn write ends at a sector boundary.
+const SECTOR_SIZE: u64 = 512;
+/// The limits of the undo log, in bytes and in changes. Beyond them the oldest changes become durable, just as a kernel
+/// writes back when too much is dirty.
+const MAX_UNDO_BYTES: usize = 64 << 20;
+const MAX_UNSYNCED_CHANGES: usize = 1 << 20;
 
-/// A file's bytes.
+/// The contents of a file, with an undo log of its unsynced changes.
 #[derive(Default)]
-pub struct File {
-    content: Content,
+pub struct SimFile {
+    content: SparseContent,
     length: u64,
-    unsynced: VecDeque<Change>,
-    /// Bytes in [`Change::before`], over all changes.
-    kept: usize,
-    /// When it last grew, or got other pages: what `fdatasync` must make durable, too.
-    pub grown: u64,
-    /// Whether all that it held was cut off since it was closed last.
+    unsynced: VecDeque<UnsyncedChange>,
+    /// The total size of [`UnsyncedChange::before`] over all changes.
+    undo_bytes: usize,
+    /// The time of the last change to the length or page allocation, which `fdatasync` must also make durable.
+    pub resized_at: u64,
+    /// Whether the file was truncated to zero length since it was last closed.
     pub was_emptied: bool,
 }
 
-/// What was done to a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Kind {
+enum ChangeKind {
     Write {
         at: u64,
         end: u64,
     },
-    /// Zeros in the place of what was there.
+    /// A range was zeroed.
     Clear {
         at: u64,
         end: u64,
@@ -44,134 +43,135 @@ enum Kind {
     Length(u64),
 }
 
-/// A change that a power loss may take back.
-struct Change {
-    kind: Kind,
-    /// The length before.
+/// A change that a power loss may undo.
+struct UnsyncedChange {
+    kind: ChangeKind,
+    /// The length of the file before the change.
     length: u64,
-    /// What it overwrote or cut off.
-    before: Vec<Piece>,
-    /// When it was made.
-    mark: u64,
-    /// The moment up to which the journal must be written for this to be durable; [`Promise::UNTIED`] if no journal helps.
-    tied: u64,
+    /// The bytes that the change overwrote or truncated.
+    before: Vec<Extent>,
+    /// The time of the change.
+    time: u64,
+    /// The time up to which the journal must be committed to make the change durable, or [`CrashModel::NOT_JOURNALLED`]
+    /// if no commit does.
+    journal_time: u64,
 }
 
-impl Change {
-    /// What it concerns, once all later ones are taken back.
+impl UnsyncedChange {
+    /// Returns the affected byte range, assuming that all later changes have been undone.
     fn range(&self) -> (u64, u64) {
         match self.kind {
-            Kind::Write { at, end } | Kind::Clear { at, end } => (at, end),
-            Kind::Length(to) => (to.min(self.length), to.max(self.length)),
+            ChangeKind::Write { at, end } | ChangeKind::Clear { at, end } => (at, end),
+            ChangeKind::Length(to) => (to.min(self.length), to.max(self.length)),
         }
     }
 }
 
-/// A change that was taken back.
-struct Undone {
-    change: Change,
+/// A change that was undone, with the bytes that it had written.
+struct UndoneChange {
+    change: UnsyncedChange,
     bytes: Vec<u8>,
 }
 
-impl File {
-    /// Its length in bytes.
+impl SimFile {
+    /// Returns the length in bytes.
     pub fn length(&self) -> u64 {
         self.length
     }
 
-    /// How many pages it takes, those of what unsynced changes overwrote included.
-    pub fn pages(&self) -> u64 {
-        self.content.pages() + self.kept as u64 / PAGE
+    /// Returns the number of pages in use, including those of the undo log.
+    pub fn page_count(&self) -> u64 {
+        self.content.page_count() + self.undo_bytes as u64 / PAGE_SIZE
     }
 
-    /// Up to `length` bytes from `at` on.
-    pub fn read(&self, at: u64, length: u64, out: &mut Vec<u8>) {
-        let end = at.saturating_add(length).min(self.length);
-        if at < end {
-            self.content.read(at, end, out);
+    /// Appends up to `length` bytes, starting at `offset`, to `out`.
+    pub fn read(&self, offset: u64, length: u64, out: &mut Vec<u8>) {
+        let end = offset.saturating_add(length).min(self.length);
+        if offset < end {
+            self.content.read(offset, end, out);
         }
     }
 
-    /// See [`Content::seek`].
+    /// Returns the next offset of data or of a hole; see [`SparseContent::seek`].
     pub fn seek(&self, from: u64, data: bool) -> Option<u64> {
         // The end of a file counts as a hole.
         let hole = (!data && from < self.length).then_some(self.length);
         self.content.seek(from, self.length, data).or(hole)
     }
 
-    /// Writes bytes, which makes the file longer if need be. Writing none changes nothing (write(2)).
-    pub fn write(&mut self, at: u64, bytes: &[u8], mark: u64) {
+    /// Writes `bytes` at `offset`, extending the file if necessary. An empty write changes nothing, as in write(2).
+    pub fn write(&mut self, at: u64, bytes: &[u8], time: u64) {
         if bytes.is_empty() {
             return;
         }
-        let (end, pages) = (at + bytes.len() as u64, self.content.pages());
-        let before = self.content.pieces(at, end.min(self.length));
-        self.remember(Kind::Write { at, end }, before, mark, Promise::UNTIED);
+        let (end, pages) = (at + bytes.len() as u64, self.content.page_count());
+        let before = self.content.extents(at, end.min(self.length));
+        self.push_undo(ChangeKind::Write { at, end }, before, time, CrashModel::NOT_JOURNALLED);
         self.content.write(at, bytes);
-        if end > self.length || self.content.pages() > pages {
-            self.grown = mark;
+        if end > self.length || self.content.page_count() > pages {
+            self.resized_at = time;
         }
         self.length = self.length.max(end);
     }
 
-    /// Cuts its end off, or adds zeros there.
-    pub fn set_length(&mut self, to: u64, promise: Promise, mark: u64) {
-        let before = self.content.pieces(to, self.length);
-        self.remember(Kind::Length(to), before, mark, promise.of_names(mark));
+    /// Truncates the file or extends it with zeros.
+    pub fn set_length(&mut self, to: u64, crash_model: CrashModel, time: u64) {
+        let before = self.content.extents(to, self.length);
+        self.push_undo(ChangeKind::Length(to), before, time, crash_model.metadata_journal_time(time));
         self.content.clear(to, self.length);
         self.was_emptied |= to == 0 && self.length > 0;
-        (self.length, self.grown) = (to, mark);
+        (self.length, self.resized_at) = (to, time);
     }
 
-    /// Makes a range zeros, and frees its pages.
-    pub fn clear(&mut self, at: u64, end: u64, promise: Promise, mark: u64) {
+    /// Zeroes a range and frees its pages.
+    pub fn clear(&mut self, at: u64, end: u64, crash_model: CrashModel, time: u64) {
         let end = end.min(self.length);
         if at < end {
-            let before = self.content.pieces(at, end);
-            self.remember(Kind::Clear { at, end }, before, mark, promise.of_names(mark));
+            let before = self.content.extents(at, end);
+            self.push_undo(ChangeKind::Clear { at, end }, before, time, crash_model.metadata_journal_time(time));
             self.content.clear(at, end);
-            self.grown = mark;
+            self.resized_at = time;
         }
     }
 
-    fn remember(&mut self, kind: Kind, before: Vec<Piece>, mark: u64, tied: u64) {
-        self.kept += before.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
-        self.unsynced.push_back(Change { kind, length: self.length, before, mark, tied });
-        while self.kept > MOST_KEPT || self.unsynced.len() > MOST_CHANGES {
-            self.forget_oldest();
+    fn push_undo(&mut self, kind: ChangeKind, before: Vec<Extent>, time: u64, journal_time: u64) {
+        self.undo_bytes += before.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        self.unsynced.push_back(UnsyncedChange { kind, length: self.length, before, time, journal_time });
+        while self.undo_bytes > MAX_UNDO_BYTES || self.unsynced.len() > MAX_UNSYNCED_CHANGES {
+            self.pop_oldest_undo();
         }
     }
 
-    fn forget_oldest(&mut self) {
+    fn pop_oldest_undo(&mut self) {
         let oldest = self.unsynced.pop_front().map_or_else(Vec::new, |change| change.before);
-        self.kept -= oldest.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        self.undo_bytes -= oldest.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
     }
 
-    /// All of it is durable. Returns how many changes that had been missing.
+    /// Makes all changes durable and returns how many were unsynced.
     pub fn sync(&mut self) -> u64 {
-        self.kept = 0;
+        self.undo_bytes = 0;
         self.unsynced.drain(..).len() as u64
     }
 
-    /// Whether changes would be lost if the power went now.
-    pub fn is_dirty(&self, reached: &Reached) -> bool {
-        self.unsynced.iter().any(|change| !reached.has(change.mark, change.tied))
+    /// Returns `true` if a power loss now would lose changes.
+    pub fn is_dirty(&self, durable_up_to: &DurableHorizon) -> bool {
+        self.unsynced.iter().any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
     }
 
-    /// How many changes are not durable.
-    pub fn unsynced(&self) -> usize {
+    /// Returns the number of unsynced changes.
+    pub fn unsynced_count(&self) -> usize {
         self.unsynced.len()
     }
 
-    /// The bytes that a power loss would leave, if nothing had reached the disk by itself.
-    pub fn durable(&self) -> Vec<u8> {
+    /// Returns the contents that would remain after a power loss if no unsynced change had been written back.
+    pub fn durable_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.length as usize);
         self.content.read(0, self.length, &mut bytes);
         for change in self.unsynced.iter().rev() {
             bytes.resize(change.length as usize, 0);
             let (at, end) = change.range();
-            let place = |at: u64| at.min(change.length) as usize;
-            bytes[place(at)..place(end)].fill(0);
+            let clamp = |at: u64| at.min(change.length) as usize;
+            bytes[clamp(at)..clamp(end)].fill(0);
             for (at, before) in &change.before {
                 bytes[*at as usize..][..before.len()].copy_from_slice(before);
             }
@@ -179,64 +179,67 @@ impl File {
         bytes
     }
 
-    /// What is durable by now needs no memory any more.
-    pub fn settle(&mut self, reached: &Reached) {
-        while self.unsynced.front().is_some_and(|oldest| reached.has(oldest.mark, oldest.tied)) {
-            self.forget_oldest();
+    /// Discards the undo records of changes that have become durable.
+    pub fn discard_durable_undo(&mut self, durable_up_to: &DurableHorizon) {
+        while self.unsynced.front().is_some_and(|oldest| durable_up_to.is_durable(oldest.time, oldest.journal_time)) {
+            self.pop_oldest_undo();
         }
     }
 
-    /// What was written so far gets durable with the journal up to this moment.
-    pub fn tie(&mut self, mark: u64) {
-        self.unsynced.iter_mut().for_each(|change| change.tied = change.tied.min(mark));
+    /// Makes all changes so far durable once the journal is committed up to `time`.
+    pub fn bind_to_journal(&mut self, time: u64) {
+        self.unsynced.iter_mut().for_each(|change| change.journal_time = change.journal_time.min(time));
     }
 
-    /// The power goes. Returns how many changes are lost, as a whole or in part. `torn`: the number from which is drawn what had
-    /// reached the disk by itself.
-    pub fn lose(&mut self, reached: &Reached, torn: Option<u64>) -> u64 {
-        self.settle(reached);
-        let undone = self.take_back();
-        let durable: Vec<bool> =
-            undone.iter().map(|Undone { change, .. }| reached.has(change.mark, change.tied)).collect();
-        // What comes after a change of the length that is lost is lost, too: it lay in other blocks.
-        let is_lost = |at: &usize| !matches!(undone[*at].change.kind, Kind::Write { .. }) && !durable[*at];
+    /// Simulates a power loss and returns the number of changes that were lost completely or partially. If writes tear,
+    /// `with_torn_journal` is the seed that selects the surviving sectors.
+    pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
+        self.discard_durable_undo(durable_up_to);
+        let undone = self.undo_all();
+        let durable: Vec<bool> = undone
+            .iter()
+            .map(|UndoneChange { change, .. }| durable_up_to.is_durable(change.time, change.journal_time))
+            .collect();
+        // Changes after a lost length change are lost too, because they were in different blocks.
+        let is_lost = |at: &usize| !matches!(undone[*at].change.kind, ChangeKind::Write { .. }) && !durable[*at];
         let limit = (0..undone.len()).find(is_lost).unwrap_or(undone.len()) as u64;
-        let cut = |of: u64| torn.map_or(0, |seed| below(draw(seed, of), limit + 1));
-        let (length_cut, synced_length) = (cut(u64::MAX), self.length);
-        // If parts of writes are left: a sector of which a part became zeros is written before the journal says so
-        // (ext4_block_truncate_page in the kernel).
+        let cutoff = |key: u64| torn.map_or(0, |seed| scale_below(keyed_random(seed, key), limit + 1));
+        let (length_cutoff, synced_length) = (cutoff(u64::MAX), self.length);
+        // With torn writes, a partially zeroed sector is written before the journal records the change (see
+        // ext4_block_truncate_page in the kernel).
         let mut rewritten = BTreeMap::new();
-        for (number, Undone { change, .. }) in
-            undone.iter().enumerate().filter(|(number, _)| torn.is_some() && durable[*number])
+        for (index, UndoneChange { change, .. }) in
+            undone.iter().enumerate().filter(|(index, _)| torn.is_some() && durable[*index])
         {
-            let borders = match change.kind {
-                Kind::Write { .. } => continue,
-                Kind::Clear { at, end } => [at, end],
-                Kind::Length(to) => [to, to],
+            let boundaries = match change.kind {
+                ChangeKind::Write { .. } => continue,
+                ChangeKind::Clear { at, end } => [at, end],
+                ChangeKind::Length(to) => [to, to],
             };
-            rewritten.extend(borders.map(|border| (border / SECTOR, number as u64)));
+            rewritten.extend(boundaries.map(|boundary| (boundary / SECTOR_SIZE, index as u64)));
         }
         let mut lost = 0;
-        for (number, Undone { change, bytes }) in undone.iter().enumerate() {
-            let has_length = durable[number] || (number as u64) < length_cut;
-            let is_within = matches!(change.kind, Kind::Write { end, .. } if end <= synced_length);
-            let mut is_whole = has_length || is_within;
+        for (index, UndoneChange { change, bytes }) in undone.iter().enumerate() {
+            let has_length = durable[index] || (index as u64) < length_cutoff;
+            let is_within = matches!(change.kind, ChangeKind::Write { end, .. } if end <= synced_length);
+            let mut is_complete = has_length || is_within;
             match change.kind {
-                Kind::Length(to) if durable[number] => {
-                    // Not only up to the length: sectors may have come without theirs.
+                ChangeKind::Length(to) if durable[index] => {
+                    // Clear beyond the current length too, because sectors may have survived without their length
+                    // update.
                     self.content.clear(to, u64::MAX);
                     self.length = to;
                 }
-                Kind::Clear { at, end } if durable[number] => self.content.clear(at, end),
-                Kind::Length(_) | Kind::Clear { .. } => {}
-                Kind::Write { at, end } => {
-                    for sector in at / SECTOR..end.div_ceil(SECTOR) {
-                        let (start, stop) = (at.max(sector * SECTOR), end.min((sector + 1) * SECTOR));
-                        let ordered = if reached.is_ordered && stop > synced_length { length_cut } else { 0 };
-                        let least = rewritten.get(&sector).map_or(ordered, |rewritten| ordered.max(*rewritten));
-                        match durable[number] || (number as u64) < cut(sector).max(least) {
+                ChangeKind::Clear { at, end } if durable[index] => self.content.clear(at, end),
+                ChangeKind::Length(_) | ChangeKind::Clear { .. } => {}
+                ChangeKind::Write { at, end } => {
+                    for sector in at / SECTOR_SIZE..end.div_ceil(SECTOR_SIZE) {
+                        let (start, stop) = (at.max(sector * SECTOR_SIZE), end.min((sector + 1) * SECTOR_SIZE));
+                        let ordered = if durable_up_to.is_ordered && stop > synced_length { length_cutoff } else { 0 };
+                        let min_cutoff = rewritten.get(&sector).map_or(ordered, |rewritten| ordered.max(*rewritten));
+                        match durable[index] || (index as u64) < cutoff(sector).max(min_cutoff) {
                             true => self.content.write(start, &bytes[(start - at) as usize..(stop - at) as usize]),
-                            false => is_whole = false,
+                            false => is_complete = false,
                         }
                     }
                     if has_length {
@@ -244,27 +247,27 @@ impl File {
                     }
                 }
             }
-            lost += u64::from(!is_whole);
+            lost += u64::from(!is_complete);
         }
         self.content.clear(self.length, u64::MAX);
         lost
     }
 
-    /// Goes back to what was synced, and returns what that took back, in the order in which it had been made.
-    fn take_back(&mut self) -> Vec<Undone> {
+    /// Rolls back to the synced state and returns the undone changes in their original order.
+    fn undo_all(&mut self) -> Vec<UndoneChange> {
         let mut undone = Vec::with_capacity(self.unsynced.len());
         while let Some(mut change) = self.unsynced.pop_back() {
             let (mut bytes, before) = (Vec::new(), std::mem::take(&mut change.before));
             let (at, end) = change.range();
-            if let Kind::Write { .. } = change.kind {
+            if let ChangeKind::Write { .. } = change.kind {
                 self.content.read(at, end, &mut bytes);
             }
             self.content.clear(at, end);
             before.iter().for_each(|(at, bytes)| self.content.write(*at, bytes));
             self.length = change.length;
-            undone.push(Undone { change, bytes });
+            undone.push(UndoneChange { change, bytes });
         }
-        self.kept = 0;
+        self.undo_bytes = 0;
         undone.reverse();
         undone
     }
@@ -285,7 +288,7 @@ mod tests {
     }
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
-        // Places around the borders of sectors.
+        // Offsets near sector boundaries.
         let at = || prop_oneof![0..40u64, 500..530u64, 1010..1040u64];
         let write = (at(), prop::collection::vec(any::<u8>(), 0..600)).prop_map(|(at, bytes)| Step::Write(at, bytes));
         let step = prop_oneof![
@@ -298,7 +301,7 @@ mod tests {
         prop::collection::vec(step, 0..40)
     }
 
-    fn bytes(file: &File) -> Vec<u8> {
+    fn bytes(file: &SimFile) -> Vec<u8> {
         let mut bytes = Vec::new();
         file.read(0, u64::MAX, &mut bytes);
         bytes
@@ -307,11 +310,11 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(5_000))]
 
-        /// As a simulated disk uses it: the moments are numbers of operations.
+        /// Uses operation numbers as times, as the simulated disk does.
         #[test]
-        fn a_power_loss_leaves_what_was_durable_and_of_a_disk_that_tears_each_sector_as_it_once_was(steps in steps()) {
-            let (mut file, mut seen, mut synced) = (File::default(), Vec::<u8>::new(), 0);
-            // All that the file has been since it was durable.
+        fn power_loss_keeps_durable_data_and_tears_only_at_sector_boundaries(steps in steps()) {
+            let (mut file, mut seen, mut synced) = (SimFile::default(), Vec::<u8>::new(), 0);
+            // Every version of the file since the last durable one.
             let mut versions = vec![seen.clone()];
             for (now, step) in (1..).zip(steps) {
                 match step {
@@ -325,11 +328,11 @@ mod tests {
                         seen[at as usize..end].copy_from_slice(&bytes);
                     }
                     Step::Length(to) => {
-                        file.set_length(to, Promise::Ext4, now);
+                        file.set_length(to, CrashModel::Ext4, now);
                         seen.resize(to as usize, 0);
                     }
                     Step::Clear(at, end) => {
-                        file.clear(at, end, Promise::Ext4, now);
+                        file.clear(at, end, CrashModel::Ext4, now);
                         let end = seen.len().min(end as usize);
                         if end <= at as usize {
                             continue;
@@ -341,15 +344,15 @@ mod tests {
                         (synced, versions) = (now, Vec::new());
                     }
                     Step::PowerLoss(torn) => {
-                        let reached = Reached::synced(synced);
-                        let reached = torn.map_or(reached, |seed| reached.torn(seed, now));
-                        let lost = file.lose(&reached, torn);
+                        let durable_up_to = DurableHorizon::synced_at(synced);
+                        let durable_up_to = torn.map_or(durable_up_to, |seed| durable_up_to.with_torn_journal(seed, now));
+                        let lost = file.lose_power(&durable_up_to, torn);
                         seen = bytes(&file);
                         prop_assert!(torn.is_some() || seen == versions[0] && lost == versions.len() as u64 - 1);
                         prop_assert!(versions.iter().any(|version| version.len() == seen.len()));
-                        for (number, sector) in seen.chunks(SECTOR as usize).enumerate() {
+                        for (number, sector) in seen.chunks(SECTOR_SIZE as usize).enumerate() {
                             let mut once = versions.iter().map(|version| {
-                                let start = version.len().min(number * SECTOR as usize);
+                                let start = version.len().min(number * SECTOR_SIZE as usize);
                                 let mut then = version[start..].to_vec();
                                 then.resize(sector.len(), 0);
                                 then
@@ -361,8 +364,8 @@ mod tests {
                 }
                 versions.push(seen.clone());
                 prop_assert_eq!(&bytes(&file), &seen);
-                prop_assert_eq!(file.unsynced(), versions.len() - 1);
-                prop_assert_eq!(&file.durable(), &versions[0]);
+                prop_assert_eq!(file.unsynced_count(), versions.len() - 1);
+                prop_assert_eq!(&file.durable_bytes(), &versions[0]);
             }
         }
     }

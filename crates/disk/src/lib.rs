@@ -1,11 +1,13 @@
-//! Bytes on a disk, and what a power loss leaves of them: one model for the testbed's simulated disks and for the file system of
-//! `crates/files`.
+//! A model of file contents and their durability across power loss. It is shared by the simulated disks and by the
+//! `schism-files` file system.
 //!
-//! * [`content`]: the bytes; [`mod@file`]: with what of them is durable. [`promise`]: what gets durable by itself.
-//! * [`faults`]: what else is wrong with a disk, and at which of its operations. [`draw`]: how it is drawn what had reached a torn disk.
+//! * [`content`]: sparse file contents. [`mod@file`]: a file that tracks its unsynced changes.
+//! * [`crash_model`]: the rules for which data becomes durable without a sync.
+//! * [`faults`]: other disk faults and the operations that they affect.
+//! * [`random`]: the seeded randomness for torn writes.
 
 pub mod content;
-pub mod draw;
+pub mod crash_model;
 pub mod faults;
 pub mod file;
-pub mod promise;
+pub mod random;

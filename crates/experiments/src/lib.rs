@@ -1,21 +1,21 @@
-//! Other consensus engines, planted bugs, and searches for failing schedules.
+//! Additional consensus engines, injected bugs, and a fuzzer for fault schedules.
 //!
-//! * `cli` (feature `cli`): the commands that this crate adds.
-//! * [`museum`]: bugs of published engines that nobody planted.
-//! * `bugs` (feature `cli`): which planted bugs the testbed finds, and how fast.
-//! * `hunt` (feature `cli`): a guided search for failing schedules.
-//! * `table` (feature `cli`): systems times scenarios.
-//! * [`systems`]: the same store on other engines, and with planted bugs.
+//! * `cli` (feature `cli`): the subcommands that this crate adds.
+//! * [`upstream`]: reproductions of real bugs in published engines.
+//! * `bugs` (feature `cli`): measures which injected bugs are detected, and after how many seeds.
+//! * `fuzz` (feature `cli`): a coverage-guided search for failing schedules.
+//! * `table` (feature `cli`): comparison tables of systems and scenarios.
+//! * [`systems`]: the key-value store on other engines, and variants with injected bugs.
 
-#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code serves only the command"))]
+#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code is used only by the CLI"))]
 
 #[cfg(feature = "cli")]
 mod bugs;
 #[cfg(feature = "cli")]
 pub mod cli;
 #[cfg(feature = "cli")]
-mod hunt;
-pub mod museum;
+mod fuzz;
 pub mod systems;
 #[cfg(feature = "cli")]
 mod table;
+pub mod upstream;

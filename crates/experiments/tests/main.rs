@@ -1,7 +1,7 @@
-//! All integration tests of this crate, one binary.
+//! The integration tests of this crate, built as one binary.
 
 mod commands;
 mod databases;
-mod museum;
-mod planted;
-mod runs;
+mod injected_bugs;
+mod recordings;
+mod upstream;

@@ -1,18 +1,18 @@
-//! A file system in memory that forgets what was not synced when its power goes. Linux only.
+//! An in-memory file system that loses unsynced data on power loss. Linux only.
 //!
-//! * [`schism_disk`] has a file's bytes, with what of them is durable; `folder` the same for names.
-//! * [`files`]: all files of a disk, as system calls change them. [`power`]: what is left when its power goes.
-//! * [`mount`]: the same as a folder that every program can use.
+//! * [`schism_disk`] models the durability of file contents, and `directory` that of directory entries.
+//! * [`file_system`]: the file system operations. [`durability`]: syncs and power loss.
+//! * [`mount`]: mounts the file system so that any program can use it.
 //!
-//! Attributes of files (owner, permissions, times) are never lost, and there are no extended ones.
+//! File attributes (owner, permissions, times) are never lost. Extended attributes are not supported.
 #![cfg(target_os = "linux")]
 
-pub mod files;
-mod folder;
+mod directory;
+pub mod durability;
+pub mod file_system;
 pub mod mount;
-pub mod power;
 
-pub use schism_disk::{faults, promise};
+pub use schism_disk::{crash_model, faults};
 
 #[cfg(test)]
 mod tests;

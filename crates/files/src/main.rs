@@ -1,86 +1,88 @@
-//! Runs commands on a disk whose power goes between them.
+//! Runs commands on a simulated disk, with a power loss between each command and the next.
 
 #[cfg(target_os = "linux")]
 mod linux {
     use nix::sys::signal::{Signal, kill};
     use nix::unistd::Pid;
-    use schism_files::faults::Faults;
-    use schism_files::mount::{Disk, User};
-    use schism_files::promise::Promise;
+    use schism_files::crash_model::CrashModel;
+    use schism_files::faults::DiskFaults;
+    use schism_files::mount::{DiskClient, MountedDisk};
     use std::os::unix::process::CommandExt;
     use std::path::Path;
     use std::process::{Command, ExitCode};
     use std::time::Duration;
 
     const USAGE: &str = "\
-usage: schism-files [--loss ext4|posix] [--torn SEED] FOLDER COMMAND...
-  Puts an empty disk on FOLDER, where only the commands see it, and gives each of them to `sh -c`. When one ends, all
-  processes that it has left are killed and the power goes: the next one finds what was durable.
-  --loss    what survives without a sync: what ext4 does with its defaults (the default), or only what POSIX promises
-  --torn    some of what was not synced survives in part, drawn from this number";
-    /// Set where this program has its namespaces.
-    const INSIDE: &str = "SCHISM_FILES_INSIDE";
-    /// Memory for what the commands write.
-    const BYTES: u64 = 4 << 30;
+usage: schism-files [--crash-model ext4|posix] [--torn SEED] DIR COMMAND...
+ Mounts an empty disk on DIR, visible only to the commands, and runs each command with `sh -c`. After each one, kills
+ its remaining processes and simulates a power loss, so the next command sees only durable data.
+ --crash-model  which unsynced data survives: as on ext4 with default options (the default), or only what POSIX guarantees
+ --torn         preserve a random part of the unsynced data, selected by SEED";
+    /// The environment variable that marks the process running inside the namespaces.
+    const INSIDE_VAR: &str = "SCHISM_FILES_INSIDE";
+    /// The capacity of the disk.
+    const CAPACITY_BYTES: u64 = 4 << 30;
 
     struct Arguments {
-        promise: Promise,
+        crash_model: CrashModel,
         torn: Option<u64>,
-        folder: String,
+        dir: String,
         commands: Vec<String>,
     }
 
-    fn arguments() -> Option<Arguments> {
-        let (mut promise, mut torn) = (Promise::default(), None);
-        let mut words = std::env::args().skip(1).peekable();
-        while let Some(option) = words.next_if(|word| word.starts_with("--")) {
-            let value = words.next()?;
+    fn parse_arguments() -> Option<Arguments> {
+        let (mut crash_model, mut torn) = (CrashModel::default(), None);
+        let mut args = std::env::args().skip(1).peekable();
+        while let Some(option) = args.next_if(|arg| arg.starts_with("--")) {
+            let value = args.next()?;
             match option.as_str() {
-                "--loss" => promise = Promise::ALL.into_iter().find(|(name, _)| *name == value)?.1,
+                "--crash-model" => crash_model = CrashModel::ALL.into_iter().find(|(name, _)| *name == value)?.1,
                 "--torn" => torn = Some(value.parse().ok()?),
                 _ => return None,
             }
         }
-        let (folder, commands) = (words.next()?, words.collect::<Vec<_>>());
-        (!commands.is_empty()).then_some(Arguments { promise, torn, folder, commands })
+        let (dir, commands) = (args.next()?, args.collect::<Vec<_>>());
+        (!commands.is_empty()).then_some(Arguments { crash_model, torn, dir, commands })
     }
 
     pub(crate) fn main() -> ExitCode {
-        let Some(arguments) = arguments() else {
+        let Some(arguments) = parse_arguments() else {
             eprintln!("{USAGE}");
             return ExitCode::from(64);
         };
-        let failed = if std::env::var_os(INSIDE).is_some() { run(&arguments) } else { enter() };
-        failed.unwrap_or_else(|error| {
+        let result = if std::env::var_os(INSIDE_VAR).is_some() { run(&arguments) } else { enter_namespaces() };
+        result.unwrap_or_else(|error| {
             eprintln!("schism-files: {error}");
             ExitCode::from(70)
         })
     }
 
-    /// Becomes the same program with namespaces of its own: root in them, and the first process, with which all others end.
-    fn enter() -> std::io::Result<ExitCode> {
+    /// Re-executes this program in new namespaces, as root and as the first process, whose exit kills all others.
+    fn enter_namespaces() -> std::io::Result<ExitCode> {
         let namespaces =
             ["--user", "--map-root-user", "--mount", "--pid", "--fork", "--kill-child=KILL", "--mount-proc"];
         let mut command = Command::new("unshare");
-        command.args(namespaces).arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).env(INSIDE, "1");
+        command.args(namespaces).arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).env(INSIDE_VAR, "1");
         Err(command.exec())
     }
 
     fn run(arguments: &Arguments) -> std::io::Result<ExitCode> {
-        let mut disk = Disk::new(Path::new(&arguments.folder), arguments.promise, BYTES, User::Processes)?;
-        let faults = Faults { torn: arguments.torn.is_some(), sync_takes: Duration::ZERO, ..Faults::default() };
+        let mut disk =
+            MountedDisk::new(Path::new(&arguments.dir), arguments.crash_model, CAPACITY_BYTES, DiskClient::Processes)?;
+        let faults =
+            DiskFaults { torn: arguments.torn.is_some(), sync_latency: Duration::ZERO, ..DiskFaults::default() };
         disk.files().set_faults(faults);
         let mut code = 0;
-        for (number, command) in arguments.commands.iter().enumerate() {
-            if number > 0 {
-                // All but this one; there may be none.
+        for (index, command) in arguments.commands.iter().enumerate() {
+            if index > 0 {
+                // Kill all other processes in the namespace, if there are any.
                 let _ = kill(Pid::from_raw(-1), Signal::SIGKILL);
-                let lost = disk.power_off(arguments.torn.unwrap_or(0) + number as u64);
-                eprintln!("power lost: {} writes and {} names are gone", lost.writes, lost.names);
+                let lost = disk.power_off(arguments.torn.unwrap_or(0) + index as u64);
+                eprintln!("power loss: {} writes and {} directory entries lost", lost.writes, lost.dir_entries);
                 disk.power_on()?;
             }
-            let done = Command::new("sh").args(["-c", command]).env_remove(INSIDE).status()?;
-            code = done.code().unwrap_or(70);
+            let status = Command::new("sh").args(["-c", command]).env_remove(INSIDE_VAR).status()?;
+            code = status.code().unwrap_or(70);
         }
         Ok(ExitCode::from(code as u8))
     }
@@ -93,6 +95,6 @@ fn main() -> std::process::ExitCode {
 
 #[cfg(not(target_os = "linux"))]
 fn main() {
-    eprintln!("this needs Linux: it mounts a file system in a namespace of its own");
+    eprintln!("schism-files requires Linux, because it mounts a file system in its own namespace");
     std::process::exit(64);
 }

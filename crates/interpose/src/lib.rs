@@ -1,12 +1,12 @@
-//! libc's entropy and clocks, taken from a seed and from simulated time on each thread that asks for it.
+//! Overrides libc's entropy and clocks with a seed and simulated time, on threads that opt in.
 //!
-//! Most code does not take its clock or its random numbers from its caller: `HashMap`, `rand::rng()`, `uuid`,
-//! `SystemTime::now()`, a pool that drops idle connections. All of it asks libc in the end. A program that links this
-//! crate has functions of libc's names (symbol interposition), so that its own code, the standard library and all crates
-//! call these. On a thread in a simulation they answer from it; on every other thread they call libc.
+//! Most code does not let its caller supply a clock or a random number generator. `HashMap`, `rand::rng()`, `uuid`,
+//! `SystemTime::now()` and connection pools all end up calling libc. This crate defines functions with the same names
+//! as libc's (symbol interposition), so the program, the standard library and all dependencies call them instead. They
+//! return simulated values on a thread that is in a simulation, and forward to libc on every other thread.
 //!
-//! Not reached: other threads, code that asks the kernel or the processor itself (`rdtsc`), and libraries that were linked
-//! to libc before. Only on Linux with glibc: elsewhere [`simulate`] returns `None`.
+//! This does not cover other threads, code that queries the kernel or the processor directly (`rdtsc`), or libraries
+//! that are already bound to libc. It works only on Linux with glibc. Elsewhere, [`simulate`] returns `None`.
 
 #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
 mod symbols;
@@ -16,124 +16,130 @@ use std::marker::PhantomData;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Handle;
 
-/// The date and the time since boot at which every simulation begins, and up to a day later, by the seed: some generators
-/// of random numbers begin with a clock's reading.
-const DATE: Duration = Duration::from_secs(1_700_000_000);
-const UPTIME: Duration = Duration::from_secs(1_000_000);
-const A_DAY_S: u64 = 86_400;
+/// The wall-clock time and uptime at which a simulation starts. Both get a seed-dependent offset of up to one day,
+/// because some random number generators are seeded from a clock.
+const BASE_DATE: Duration = Duration::from_secs(1_700_000_000);
+const BASE_UPTIME: Duration = Duration::from_secs(1_000_000);
+const SECONDS_PER_DAY: u64 = 86_400;
 
-/// Readings of one instant after which the clock moves by itself: who waits for it to move would wait for ever.
-const PATIENCE: u32 = 10_000;
+/// The number of identical readings after which the clock advances by itself, so that busy-wait loops terminate.
+const MAX_IDENTICAL_READS: u32 = 10_000;
 
-/// What a thread in a simulation reads.
+/// The simulated clocks and entropy of one thread.
 #[derive(Clone, Copy)]
-struct Simulated {
-    /// The state of the generator.
+struct ThreadState {
+    /// The state of the random number generator.
     entropy: u64,
-    /// What [`DATE`] and [`UPTIME`] are ahead, by the seed.
-    later: Duration,
-    /// The instant at which the simulation began.
-    begin: Instant,
-    /// Time since then, for code outside of every runtime.
+    /// The seed-dependent offset that is added to [`BASE_DATE`] and [`BASE_UPTIME`].
+    seed_offset: Duration,
+    /// The instant at which the simulation started.
+    start: Instant,
+    /// The time since the start, for code that runs outside a runtime.
     elapsed: Duration,
-    /// What the time of day is ahead of that, in nanoseconds.
-    ahead_ns: i64,
-    /// The last reading, and how often it was read in a row.
+    /// The skew of the wall clock, in nanoseconds.
+    skew_ns: i64,
+    /// The last reading and the number of times that it was repeated.
     last: (Duration, u32),
     threads: u32,
 }
 
 thread_local! {
-    static SIMULATED: Cell<Option<Simulated>> = const { Cell::new(None) };
-    /// Whether this thread is asking tokio for the time, which may ask libc.
-    static IS_ASKING: Cell<bool> = const { Cell::new(false) };
+    static SIMULATED: Cell<Option<ThreadState>> = const { Cell::new(None) };
+    /// Whether this thread is reading tokio's clock, which may call back into libc.
+    static IS_READING_CLOCK: Cell<bool> = const { Cell::new(false) };
 }
 
-/// A simulation on this thread, which ends when this is dropped.
+/// A guard that keeps libc interposition active on this thread until it is dropped.
 #[derive(Debug)]
-pub struct Simulation {
-    /// It belongs to its thread.
+pub struct InterposeGuard {
+    /// Makes the guard `!Send`.
     _thread: PhantomData<*const ()>,
 }
 
-/// From now on this thread's entropy comes from `seed`, and its clocks go by tokio's paused one, or outside of a runtime by
-/// [`set_time`]. `None` if libc cannot be stood in for: not on this system, or because something else in this
-/// program does so, too.
+/// Derives this thread's entropy from `seed` and its clocks from simulated time, until the guard is dropped.
 ///
-/// What was drawn before stays: call it first on a fresh thread, and for code with statics in a fresh process.
+/// Inside a runtime, the clocks follow tokio's paused clock. Outside, they follow [`set_time`]. Returns `None` if libc
+/// cannot be interposed, either on this platform or because another part of the program already does so.
+///
+/// Random state that was initialized earlier is unaffected. Call this first on a new thread, or in a new process for
+/// code that uses statics.
 #[must_use]
-pub fn simulate(seed: u64) -> Option<Simulation> {
+pub fn simulate(seed: u64) -> Option<InterposeGuard> {
     #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
     symbols::link();
-    let mut simulated = Simulated {
+    let mut state = ThreadState {
         entropy: seed,
-        later: Duration::ZERO,
-        begin: Instant::now(),
+        seed_offset: Duration::ZERO,
+        start: Instant::now(),
         elapsed: Duration::ZERO,
-        ahead_ns: 0,
+        skew_ns: 0,
         last: (Duration::ZERO, 0),
         threads: 0,
     };
-    simulated.later = Duration::from_secs(simulated.random() % A_DAY_S);
-    SIMULATED.set(Some(simulated));
-    let simulation = Simulation { _thread: PhantomData };
-    // From here on an instant is one of the simulation.
-    change(|simulated| simulated.begin = Instant::now());
-    (SystemTime::now() == UNIX_EPOCH + DATE + simulated.later).then_some(simulation)
+    state.seed_offset = Duration::from_secs(state.random() % SECONDS_PER_DAY);
+    SIMULATED.set(Some(state));
+    let simulation = InterposeGuard { _thread: PhantomData };
+    // Take the start instant again, now from the simulated clock.
+    with_state(|state| state.start = Instant::now());
+    (SystemTime::now() == UNIX_EPOCH + BASE_DATE + state.seed_offset).then_some(simulation)
 }
 
-/// Tells the time to this thread's code outside of every runtime, such as one that is being made: `elapsed` since the simulation
-/// began. The time of day is ahead of that by `ahead_ns`, inside of runtimes, too.
-pub fn set_time(elapsed: Duration, ahead_ns: i64) {
-    change(|simulated| (simulated.elapsed, simulated.ahead_ns) = (elapsed, ahead_ns));
+/// Sets the time that this thread reads outside a runtime, for example while one is being built.
+///
+/// `elapsed` is the time since the simulation started. `skew_ns` offsets the wall clock, both inside and outside
+/// runtimes.
+pub fn set_time(elapsed: Duration, skew_ns: i64) {
+    with_state(|state| (state.elapsed, state.skew_ns) = (elapsed, skew_ns));
 }
 
-/// The date at which this thread's simulation began, as time since 1970.
-pub fn date() -> Duration {
-    DATE + SIMULATED.get().map_or(Duration::ZERO, |simulated| simulated.later)
+/// Returns the wall-clock time at which this thread's simulation started, as a duration since the Unix epoch.
+pub fn start_time() -> Duration {
+    BASE_DATE + SIMULATED.get().map_or(Duration::ZERO, |state| state.seed_offset)
 }
 
-/// Does something that is none of the simulated code's business, such as starting a thread, as if this thread were in no simulation.
-pub fn aside<T>(f: impl FnOnce() -> T) -> T {
-    let simulated = SIMULATED.take();
-    let done = f();
-    SIMULATED.set(simulated);
-    done
+/// Runs `f` with interposition suspended on this thread. Use this for harness work, such as spawning a thread.
+pub fn without_interposition<T>(f: impl FnOnce() -> T) -> T {
+    let state = SIMULATED.take();
+    let result = f();
+    SIMULATED.set(state);
+    result
 }
 
-/// Whether this thread is in a simulation.
+/// Returns `true` if this thread is in a simulation.
 pub fn is_simulated() -> bool {
     SIMULATED.get().is_some()
 }
 
-/// How many threads the code of this thread's simulation has started. What they do goes by the machine's time.
-pub fn threads() -> u32 {
-    SIMULATED.get().map_or(0, |simulated| simulated.threads)
+/// Returns the number of threads that simulated code on this thread has spawned. Those threads use real time.
+pub fn spawned_thread_count() -> u32 {
+    SIMULATED.get().map_or(0, |state| state.threads)
 }
 
-/// Has the programs that this one starts from now on keep their memory at the same addresses in each process, from which some
-/// hashers draw. A container may forbid it; then nothing changes.
-pub fn fix_addresses() {
+/// Disables address space layout randomization (ASLR) for child processes, because some hashers are seeded from
+/// addresses.
+///
+/// Has no effect if a container forbids it.
+pub fn disable_aslr() {
     #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
-    symbols::fix_addresses();
+    symbols::disable_aslr();
 }
 
-impl Drop for Simulation {
+impl Drop for InterposeGuard {
     fn drop(&mut self) {
         SIMULATED.set(None);
     }
 }
 
-/// Changes what this thread reads, if it is in a simulation.
-fn change<T>(f: impl FnOnce(&mut Simulated) -> T) -> Option<T> {
-    let mut simulated = SIMULATED.get()?;
-    let result = f(&mut simulated);
-    SIMULATED.set(Some(simulated));
+/// Updates this thread's state. Returns `None` if the thread is not in a simulation.
+fn with_state<T>(f: impl FnOnce(&mut ThreadState) -> T) -> Option<T> {
+    let mut state = SIMULATED.get()?;
+    let result = f(&mut state);
+    SIMULATED.set(Some(state));
     Some(result)
 }
 
-impl Simulated {
-    /// The next random number (splitmix64).
+impl ThreadState {
+    /// Returns the next random number (SplitMix64).
     fn random(&mut self) -> u64 {
         self.entropy = self.entropy.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.entropy ^ (self.entropy >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -142,45 +148,45 @@ impl Simulated {
     }
 }
 
-/// Which of a machine's clocks is read.
-#[cfg_attr(not(any(test, target_os = "linux")), expect(dead_code, reason = "nothing stands in for libc here"))]
+/// A system clock.
+#[cfg_attr(not(any(test, target_os = "linux")), expect(dead_code, reason = "libc is not interposed on this platform"))]
 #[derive(Clone, Copy, PartialEq)]
 enum Clock {
-    /// The time of day, since 1970.
-    Day,
-    /// The time since the machine was started.
+    /// The wall clock, measured from the Unix epoch.
+    Realtime,
+    /// The time since boot.
     Uptime,
 }
 
-/// What this thread reads from a clock; `None`: it is in no simulation.
-#[cfg_attr(not(any(test, target_os = "linux")), expect(dead_code, reason = "nothing stands in for libc here"))]
-fn read(clock: Clock) -> Option<Duration> {
-    let Simulated { begin, elapsed, .. } = SIMULATED.get()?;
-    let now = match IS_ASKING.replace(true) {
-        true => return change(|simulated| simulated.reading(clock, elapsed)),
+/// Reads a simulated clock. Returns `None` if this thread is not in a simulation.
+#[cfg_attr(not(any(test, target_os = "linux")), expect(dead_code, reason = "libc is not interposed on this platform"))]
+fn read_clock(clock: Clock) -> Option<Duration> {
+    let ThreadState { start, elapsed, .. } = SIMULATED.get()?;
+    let now = match IS_READING_CLOCK.replace(true) {
+        true => return with_state(|state| state.reading(clock, elapsed)),
         false if Handle::try_current().is_ok() => {
-            tokio::time::Instant::now().into_std().saturating_duration_since(begin)
+            tokio::time::Instant::now().into_std().saturating_duration_since(start)
         }
         false => elapsed,
     };
-    IS_ASKING.set(false);
-    change(|simulated| {
-        let (last, count) = simulated.last;
-        simulated.last = (now, if last == now { count.saturating_add(1) } else { 0 });
-        // Who waits for the clock to move would wait for ever.
-        let moved = Duration::from_micros(u64::from(simulated.last.1.saturating_sub(PATIENCE)));
-        simulated.reading(clock, now + moved)
+    IS_READING_CLOCK.set(false);
+    with_state(|state| {
+        let (last, count) = state.last;
+        state.last = (now, if last == now { count.saturating_add(1) } else { 0 });
+        // Advance the clock so that busy-wait loops terminate.
+        let moved = Duration::from_micros(u64::from(state.last.1.saturating_sub(MAX_IDENTICAL_READS)));
+        state.reading(clock, now + moved)
     })
 }
 
-impl Simulated {
+impl ThreadState {
     fn reading(&self, clock: Clock, now: Duration) -> Duration {
         match clock {
-            Clock::Uptime => UPTIME + self.later + now,
-            Clock::Day => {
-                let ahead = Duration::from_nanos(self.ahead_ns.unsigned_abs());
-                let day = DATE + self.later + now;
-                if self.ahead_ns < 0 { day.saturating_sub(ahead) } else { day + ahead }
+            Clock::Uptime => BASE_UPTIME + self.seed_offset + now,
+            Clock::Realtime => {
+                let skew = Duration::from_nanos(self.skew_ns.unsigned_abs());
+                let wall = BASE_DATE + self.seed_offset + now;
+                if self.skew_ns < 0 { wall.saturating_sub(skew) } else { wall + skew }
             }
         }
     }

@@ -1,59 +1,60 @@
-//! The functions that libc has, too. The linker prefers those of the program.
+//! The functions that override libc's. The linker prefers the program's own definitions.
 //!
-//! They may be called at any time, before `main` and inside of an allocator, so they allocate nothing and lock nothing.
+//! They may be called at any time, including before `main` and from inside an allocator, so they must not allocate or
+//! lock.
 
-use super::{Clock, SIMULATED, change, read};
+use super::{Clock, SIMULATED, read_clock, with_state};
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec, timeval};
 use std::ffi::CStr;
 use std::mem::transmute;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-/// A function of libc, found when it is first needed.
-struct Real {
+/// A lazily resolved libc function.
+struct LibcFunction {
     name: &'static CStr,
-    found: AtomicPtr<c_void>,
+    resolved: AtomicPtr<c_void>,
 }
 
-impl Real {
-    const fn new(name: &'static CStr) -> Real {
-        Real { name, found: AtomicPtr::new(null_mut()) }
+impl LibcFunction {
+    const fn new(name: &'static CStr) -> LibcFunction {
+        LibcFunction { name, resolved: AtomicPtr::new(null_mut()) }
     }
 
-    /// Its address.
+    /// Returns the address of libc's implementation.
     fn address(&self) -> *mut c_void {
-        let known = self.found.load(Ordering::Relaxed);
+        let known = self.resolved.load(Ordering::Relaxed);
         if !known.is_null() {
             return known;
         }
-        // SAFETY: the name ends with a zero.
+        // SAFETY: `name` is NUL-terminated.
         let found = unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr()) };
         if found.is_null() {
-            // There is nothing to go on with, and a panic would ask for the time.
+            // There is no fallback, and a panic could call back into these functions.
             std::process::abort();
         }
-        self.found.store(found, Ordering::Relaxed);
+        self.resolved.store(found, Ordering::Relaxed);
         found
     }
 }
 
-static CLOCK_GETTIME: Real = Real::new(c"clock_gettime");
-static GETTIMEOFDAY: Real = Real::new(c"gettimeofday");
-static TIME: Real = Real::new(c"time");
-static GETRANDOM: Real = Real::new(c"getrandom");
-static GETENTROPY: Real = Real::new(c"getentropy");
-static SYSCALL: Real = Real::new(c"syscall");
-static PTHREAD_CREATE: Real = Real::new(c"pthread_create");
+static CLOCK_GETTIME: LibcFunction = LibcFunction::new(c"clock_gettime");
+static GETTIMEOFDAY: LibcFunction = LibcFunction::new(c"gettimeofday");
+static TIME: LibcFunction = LibcFunction::new(c"time");
+static GETRANDOM: LibcFunction = LibcFunction::new(c"getrandom");
+static GETENTROPY: LibcFunction = LibcFunction::new(c"getentropy");
+static SYSCALL: LibcFunction = LibcFunction::new(c"syscall");
+static PTHREAD_CREATE: LibcFunction = LibcFunction::new(c"pthread_create");
 
-/// Fills a buffer with random bytes of the simulation, if this thread is in one.
+/// Fills a buffer with simulated random bytes. Returns `false` if this thread is not in a simulation.
 ///
 /// # Safety
-/// The buffer must have this length.
+/// `buffer` must be valid for writes of `length` bytes.
 unsafe fn fill(buffer: *mut c_void, length: size_t) -> bool {
-    change(|simulated| {
+    with_state(|state| {
         for at in 0..length {
             // SAFETY: `at` is below the buffer's length.
-            unsafe { buffer.cast::<u8>().add(at).write(simulated.random() as u8) };
+            unsafe { buffer.cast::<u8>().add(at).write(state.random() as u8) };
         }
     })
     .is_some()
@@ -61,12 +62,12 @@ unsafe fn fill(buffer: *mut c_void, length: size_t) -> bool {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
-    // SAFETY: the caller keeps to libc's rules, here and in all that follow.
+    // SAFETY: the caller upholds the libc function's contract. The same applies to the functions below.
     if unsafe { fill(buffer, length) } {
         return length as ssize_t;
     }
     type Function = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
-    // SAFETY: this is that function's type, here and in all that follow.
+    // SAFETY: `Function` is the signature of the libc function. The same applies to the functions below.
     unsafe { transmute::<*mut c_void, Function>(GETRANDOM.address())(buffer, length, flags) }
 }
 
@@ -81,8 +82,8 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
     unsafe { transmute::<*mut c_void, Function>(GETENTROPY.address())(buffer, length) }
 }
 
-/// Some crates ask for random numbers by the number of the call. Variadic in C: whoever reads more than was given passes on
-/// what no one looks at.
+/// Intercepts `SYS_getrandom`, which some crates call directly. The function is variadic in C: any extra arguments that
+/// are read here are forwarded and ignored.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(n: c_long, a: c_long, b: c_long, c: c_long, d: c_long, e: c_long, f: c_long) -> c_long {
     // SAFETY: as above.
@@ -96,15 +97,15 @@ unsafe extern "C" fn syscall(n: c_long, a: c_long, b: c_long, c: c_long, d: c_lo
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
-    let simulated = match id {
-        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => read(Clock::Day),
+    let state = match id {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => read_clock(Clock::Realtime),
         libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_BOOTTIME => {
-            read(Clock::Uptime)
+            read_clock(Clock::Uptime)
         }
-        // What a thread or a process has used of the processor.
+        // CPU-time clocks are not simulated.
         _ => None,
     };
-    if let Some(now) = simulated {
+    if let Some(now) = state {
         // SAFETY: as above.
         unsafe { to.write(timespec { tv_sec: now.as_secs() as _, tv_nsec: now.subsec_nanos().into() }) };
         return 0;
@@ -116,7 +117,7 @@ unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn gettimeofday(to: *mut timeval, zone: *mut c_void) -> c_int {
-    if let Some(now) = read(Clock::Day) {
+    if let Some(now) = read_clock(Clock::Realtime) {
         // SAFETY: as above.
         unsafe { to.write(timeval { tv_sec: now.as_secs() as _, tv_usec: now.subsec_micros().into() }) };
         return 0;
@@ -128,7 +129,7 @@ unsafe extern "C" fn gettimeofday(to: *mut timeval, zone: *mut c_void) -> c_int 
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn time(to: *mut libc::time_t) -> libc::time_t {
-    if let Some(now) = read(Clock::Day) {
+    if let Some(now) = read_clock(Clock::Realtime) {
         let now = now.as_secs() as libc::time_t;
         if !to.is_null() {
             // SAFETY: as above.
@@ -141,7 +142,7 @@ unsafe extern "C" fn time(to: *mut libc::time_t) -> libc::time_t {
     unsafe { transmute::<*mut c_void, Function>(TIME.address())(to) }
 }
 
-/// Counts the threads that simulated code starts.
+/// Counts the threads that simulated code spawns.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pthread_create(
     thread: *mut pthread_t,
@@ -150,7 +151,7 @@ unsafe extern "C" fn pthread_create(
     argument: *mut c_void,
 ) -> c_int {
     if SIMULATED.get().is_some() {
-        change(|simulated| simulated.threads += 1);
+        with_state(|state| state.threads += 1);
     }
     type Start = extern "C" fn(*mut c_void) -> *mut c_void;
     type Function = unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, Start, *mut c_void) -> c_int;
@@ -158,8 +159,8 @@ unsafe extern "C" fn pthread_create(
     unsafe { transmute::<*mut c_void, Function>(PTHREAD_CREATE.address())(thread, attributes, start, argument) }
 }
 
-/// Whoever names this has all of the above in the program: a linker takes from a library only what somebody asks for, and what
-/// these functions stand in for may have been found already.
+/// Forces the linker to include the overrides. It takes only referenced objects from a library, and may already have
+/// resolved these symbols to libc.
 pub fn link() {
     let functions = [
         getrandom as *const (),
@@ -173,13 +174,13 @@ pub fn link() {
     std::hint::black_box(functions);
 }
 
-/// See [`super::fix_addresses`].
-pub fn fix_addresses() {
-    /// Asks for the current one.
-    const NONE: libc::c_ulong = 0xffff_ffff;
-    // SAFETY: this changes what `exec` does, and nothing here.
+/// See [`super::disable_aslr`].
+pub fn disable_aslr() {
+    /// The argument that queries the current personality without changing it.
+    const QUERY: libc::c_ulong = 0xffff_ffff;
+    // SAFETY: this affects only later `exec` calls, not the current process.
     unsafe {
-        if let current @ 0.. = libc::personality(NONE) {
+        if let current @ 0.. = libc::personality(QUERY) {
             libc::personality(current as libc::c_ulong | libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
         }
     }

@@ -1,11 +1,11 @@
-use super::{aside, date, set_time, simulate, threads};
+use super::{set_time, simulate, spawned_thread_count, start_time, without_interposition};
 use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime};
 
-/// What a thread of its own reads in a simulation of this seed.
+/// Returns the hash order, entropy and time that a new thread observes with `seed`.
 fn readings(seed: u64) -> (Vec<u32>, u64, SystemTime) {
     let thread = std::thread::spawn(move || {
-        let _simulation = simulate(seed).expect("libc can be stood in for");
+        let _simulation = simulate(seed).expect("libc interposition should be available");
         let order: HashMap<u32, ()> = (0..50).map(|key| (key, ())).collect();
         let mut bytes = [0; 8];
         // SAFETY: the buffer has eight bytes.
@@ -16,7 +16,7 @@ fn readings(seed: u64) -> (Vec<u32>, u64, SystemTime) {
 }
 
 #[test]
-fn a_seed_decides_entropy_and_the_date() {
+fn seed_determines_entropy_and_start_time() {
     let first = readings(1);
     assert_eq!(first, readings(1));
     let other = readings(2);
@@ -24,42 +24,42 @@ fn a_seed_decides_entropy_and_the_date() {
 }
 
 #[test]
-fn clocks_go_by_the_runtime_and_outside_by_what_they_are_told() {
+fn clocks_follow_runtime_or_set_time() {
     let simulation = simulate(7).unwrap();
-    let (begin, date) = (Instant::now(), SystemTime::now());
+    let (start, date) = (Instant::now(), SystemTime::now());
     std::thread::sleep(Duration::from_millis(5));
-    assert_eq!(begin.elapsed(), Duration::ZERO, "real time does not count");
+    assert_eq!(start.elapsed(), Duration::ZERO, "real time should not advance the clock");
     set_time(Duration::from_secs(5), 0);
-    assert_eq!(begin.elapsed(), Duration::from_secs(5));
+    assert_eq!(start.elapsed(), Duration::from_secs(5));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
-        assert_eq!(begin.elapsed(), Duration::from_secs(5), "a runtime begins at the time at which it is made");
+        assert_eq!(start.elapsed(), Duration::from_secs(5), "a runtime should start at the time of its creation");
         tokio::time::sleep(Duration::from_secs(3600)).await;
-        assert_eq!(begin.elapsed(), Duration::from_secs(3605));
+        assert_eq!(start.elapsed(), Duration::from_secs(3605));
         assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
         set_time(Duration::from_secs(5), -2_000_000_000);
-        assert_eq!(date.elapsed().unwrap(), Duration::from_secs(3603), "somebody has set the clock");
-        assert_eq!(begin.elapsed(), Duration::from_secs(3605), "and nothing else");
+        assert_eq!(date.elapsed().unwrap(), Duration::from_secs(3603), "the skew should affect the wall clock");
+        assert_eq!(start.elapsed(), Duration::from_secs(3605), "the skew should not affect the monotonic clock");
     });
     drop(simulation);
     let real = Instant::now();
     std::thread::sleep(Duration::from_millis(2));
-    assert!(real.elapsed() >= Duration::from_millis(2), "after a simulation libc answers again");
+    assert!(real.elapsed() >= Duration::from_millis(2), "real time should resume after the simulation");
 }
 
 #[test]
-fn who_waits_for_the_clock_to_move_gets_on() {
+fn busy_wait_on_clock_terminates() {
     let _simulation = simulate(7).unwrap();
-    let begin = Instant::now();
-    while begin.elapsed() < Duration::from_micros(50) {}
+    let start = Instant::now();
+    while start.elapsed() < Duration::from_micros(50) {}
 }
 
 #[test]
-fn threads_are_counted_and_have_the_real_time() {
+fn spawned_threads_are_counted_and_use_real_time() {
     let _simulation = simulate(7).unwrap();
-    let there = std::thread::spawn(SystemTime::now).join().unwrap();
-    aside(|| std::thread::spawn(|| ()).join()).unwrap();
-    assert_eq!(threads(), 1, "what is done aside does not count");
-    assert_eq!(SystemTime::now(), SystemTime::UNIX_EPOCH + date());
-    assert!(there > SystemTime::now(), "the simulated date is long past");
+    let real_time = std::thread::spawn(SystemTime::now).join().unwrap();
+    without_interposition(|| std::thread::spawn(|| ()).join()).unwrap();
+    assert_eq!(spawned_thread_count(), 1, "threads spawned without interposition should not be counted");
+    assert_eq!(SystemTime::now(), SystemTime::UNIX_EPOCH + start_time());
+    assert!(real_time > SystemTime::now(), "the simulated date should be in the past");
 }

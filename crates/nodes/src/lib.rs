@@ -1,9 +1,9 @@
-//! Nodes that are processes of somebody else's program, in whatever language (`docs/NODES.md`), and a course in which they are
-//! written (`docs/COURSE.md`).
+//! Runs programs written in any language as the nodes of a simulated cluster (`docs/NODES.md`), and grades a course in
+//! which students write such programs (`docs/COURSE.md`).
 //!
-//! Each node is a child process in lockstep with simulated time: it is handed one event, a line of JSON on its standard
-//! input, answers with lines on its standard output, and does nothing until the next event. So a run is a function of
-//! program, scenario and seed, however slow the machine is.
+//! Each node is a child process that runs in lockstep with simulated time. It receives one event as a line of JSON on
+//! standard input, responds with lines on standard output, and is idle until the next event. A run therefore depends
+//! only on the program, the scenario and the seed, not on the speed of the machine.
 //!
 //! ```
 //! use schism::run::System;
@@ -14,9 +14,12 @@
 //! }
 //! ```
 //!
-//! * [`system`]: a command line as a system, by its name. `cluster`: its nodes and clients.
-//! * `services`: what clients may ask beside the store's requests, with the models of the answers.
-//! * `course`: steps, trials and grades. `sandbox`: where its programs run (Linux). `cli`: the command `course`.
+//! * [`system`]: creates a system from a command line or from its name.
+//! * `cluster`: the nodes and clients of such a system.
+//! * `services`: the workloads other than the key-value store, and their checkers.
+//! * `course`: the steps, trials and grading of a course.
+//! * `sandbox`: the isolation of student programs on Linux.
+//! * `cli`: the `course` command.
 
 mod cli;
 mod cluster;
@@ -26,45 +29,45 @@ mod sandbox;
 mod services;
 pub mod system;
 
-pub use cluster::program::{Pace, Service};
+pub use cluster::program::{ClockMode, NodeService};
 
 use schism::run::{System, SystemError};
 use std::process::ExitCode;
-use system::NoProgram;
+use system::ParseProgramError;
 
-/// The system whose nodes are processes of this command line, and are asked what a key-value store is asked.
+/// Returns a system whose nodes are processes of `command` and serve the key-value workload.
 ///
 /// # Panics
-/// If it is no command line.
+/// Panics if `command` is not a valid command line.
 pub fn program(command: &str) -> System {
-    program_for(Service::LinKv, command)
+    program_with_service(NodeService::LinKv, command)
 }
 
-/// The same for nodes that offer another service.
+/// Returns a system whose nodes are processes of `command` and serve the given service.
 ///
 /// # Panics
-/// As [`program`].
-pub fn program_for(service: Service, command: &str) -> System {
-    system::system(command, service, Pace::Lockstep).unwrap_or_else(|error| panic!("{error}"))
+/// Panics if `command` is not a valid command line.
+pub fn program_with_service(service: NodeService, command: &str) -> System {
+    system::from_command(command, service, ClockMode::Lockstep).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Makes names with a command line in them known, such as `nodes:python3 raft.py`.
-pub fn register() {
-    System::register_programs(|name| match system::named(name) {
-        Err(NoProgram::NotOne) => None,
+/// Registers the system names that contain a command line, such as `nodes:python3 raft.py`.
+pub fn register_program_systems() {
+    System::register_program_resolver(|name| match system::from_name(name) {
+        Err(ParseProgramError::MissingPrefix) => None,
         named => Some(named.map_err(|error| SystemError::InvalidProgram(error.to_string()))),
     });
 }
 
-/// The command of this crate: that of the testbed, with programs as systems and the command `course`.
+/// Runs the `schism-nodes` command, which extends the standard commands with program systems and `course`.
 pub fn main() -> ExitCode {
-    // Thousands of these are started in a grading: no arguments of people are read.
+    // Grading starts thousands of these helper processes, so dispatch them before parsing arguments.
     #[cfg(target_os = "linux")]
     match std::env::args_os().nth(1) {
-        Some(role) if role == cli::grader::CELL => return sandbox::exec(std::env::args_os().skip(2)).into(),
-        Some(role) if role == cli::grader::GRADER => sandbox::descriptors::close_inherited(),
+        Some(role) if role == cli::grader::CELL_SUBCOMMAND => return sandbox::exec(std::env::args_os().skip(2)).into(),
+        Some(role) if role == cli::grader::GRADER_SUBCOMMAND => sandbox::descriptors::close_inherited(),
         _ => {}
     }
-    register();
-    schism_cli::main::<cli::Commands>()
+    register_program_systems();
+    schism_cli::main::<cli::NodesCommand>()
 }

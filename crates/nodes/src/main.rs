@@ -1,4 +1,4 @@
-//! The `schism` command with nodes that are programs, and the course in which they are written.
+//! The `schism-nodes` binary: the `schism` command with support for external programs and the course.
 
 fn main() -> std::process::ExitCode {
     schism_nodes::main()

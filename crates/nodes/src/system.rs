@@ -1,120 +1,124 @@
-//! A command line as a system: its name, and what its nodes are asked.
+//! Systems whose nodes are processes of a command line, and the parsing of their names.
 
 use crate::cluster::NodesCluster;
-use crate::cluster::program::{Pace, Program, Service};
-use crate::cluster::store::Store;
-use crate::services::{self, ServiceJudge};
+use crate::cluster::lin_kv::LinKvWorkload;
+use crate::cluster::program::{ClockMode, NodeProgram, NodeService};
+use crate::services::{self, ServiceChecker};
 use schism::host::lock;
 use schism::run::System;
-use schism::run::system::{self, Made, Record};
+use schism::run::system::{self, SystemDescriptor, SystemInstance};
 use schism::scenario::Scenario;
 use schism::systems::Deployment;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-/// The prefix of the names of such systems.
-const PREFIX: &str = "nodes";
-/// The prefix if they run in real time.
-const IN_REAL_TIME: &str = "maelstrom";
-/// The longest name of a system, in bytes.
-const LONGEST: usize = 1000;
+/// The name prefix of systems that run in lockstep.
+const LOCKSTEP_PREFIX: &str = "nodes";
+/// The name prefix of systems that run in real time.
+const REAL_TIME_PREFIX: &str = "maelstrom";
+/// The maximum length of a command line, in bytes.
+const MAX_COMMAND_BYTES: usize = 1000;
 
-/// Why a text is not a program.
+/// An error in a program's command line or system name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoProgram {
-    /// Not of the form of such a name at all.
-    #[error("the name of a program's system begins with `nodes:` or `maelstrom:`, as in `nodes:python3 raft.py`")]
-    NotOne,
-    /// There is no such service.
-    #[error("there is no service `{0}`; the services are {names}", names = Service::names().join(", "))]
-    Service(String),
-    /// A workload of Maelstrom's that has no checker here.
-    #[error("the workload `{0}` is not supported: run it with Maelstrom (github.com/jepsen-io/maelstrom)")]
-    Unsupported(String),
-    /// Quotes do not match.
-    #[error("the quotes in `{0}` do not match")]
-    Quotes(String),
-    /// No word in it.
-    #[error("there is no command in it: name a program, as in `python3 raft.py`")]
-    Empty,
-    /// Too long, or with characters that no file can hold on one line.
-    #[error("a command has no line breaks and at most {LONGEST} bytes: put it into a script of its own")]
-    Odd,
+pub enum ParseProgramError {
+    /// The name does not start with `nodes:` or `maelstrom:`.
+    #[error("expected a name that starts with `nodes:` or `maelstrom:`, such as `nodes:python3 raft.py`")]
+    MissingPrefix,
+    /// The service is unknown.
+    #[error("unknown service `{0}`; expected one of {names}", names = NodeService::names().join(", "))]
+    UnknownService(String),
+    /// The service is a Maelstrom workload that has no checker here.
+    #[error("unsupported workload `{0}`; run it with Maelstrom (github.com/jepsen-io/maelstrom)")]
+    UnsupportedWorkload(String),
+    /// The command line has unbalanced quotes.
+    #[error("unbalanced quotes in `{0}`")]
+    UnbalancedQuotes(String),
+    /// The command line is empty.
+    #[error("no command given; expected a command line such as `python3 raft.py`")]
+    EmptyCommand,
+    /// The command line is too long or contains control characters.
+    #[error(
+        "the command must have at most {MAX_COMMAND_BYTES} bytes and no line breaks or other control characters; move it into \
+     a script"
+    )]
+    InvalidCommand,
 }
 
-/// The system whose nodes are processes of this command line: words as a shell reads them; nothing else of a shell is understood.
+/// Returns a system whose nodes are processes of `command`. The command is split into words as by a shell, but no other
+/// shell syntax is supported.
 ///
 /// # Errors
-/// When it has no words, or quotes do not match.
-pub fn system(command: &str, service: Service, pace: Pace) -> Result<System, NoProgram> {
+/// Returns an error if the command is empty or too long, contains control characters, or has unbalanced quotes.
+pub fn from_command(command: &str, service: NodeService, clock_mode: ClockMode) -> Result<System, ParseProgramError> {
     let command = command.trim();
-    if command.len() > LONGEST || command.chars().any(char::is_control) {
-        return Err(NoProgram::Odd);
+    if command.len() > MAX_COMMAND_BYTES || command.chars().any(char::is_control) {
+        return Err(ParseProgramError::InvalidCommand);
     }
-    let words = shlex::split(command).ok_or_else(|| NoProgram::Quotes(command.to_owned()))?;
-    if words.first().is_none_or(String::is_empty) {
-        return Err(NoProgram::Empty);
+    let argv = shlex::split(command).ok_or_else(|| ParseProgramError::UnbalancedQuotes(command.to_owned()))?;
+    if argv.first().is_none_or(String::is_empty) {
+        return Err(ParseProgramError::EmptyCommand);
     }
-    let prefix = match pace {
-        Pace::Lockstep => PREFIX,
-        Pace::RealTime => IN_REAL_TIME,
+    let prefix = match clock_mode {
+        ClockMode::Lockstep => LOCKSTEP_PREFIX,
+        ClockMode::RealTime => REAL_TIME_PREFIX,
     };
-    let of = match service {
-        Service::LinKv => String::new(),
+    let service_suffix = match service {
+        NodeService::LinKv => String::new(),
         other => format!("/{}", other.name()),
     };
-    Ok(registered(Program { name: format!("{prefix}{of}:{command}"), words, service, pace }))
+    Ok(intern(NodeProgram { name: format!("{prefix}{service_suffix}:{command}"), argv, service, clock_mode }))
 }
 
-/// The system of this name, such as `nodes/echo:python3 echo.py`.
+/// Returns the system with the given name, such as `nodes/echo:python3 echo.py`.
 ///
 /// # Errors
-/// When it is no such name, or the command line in it is none.
-pub fn named(name: &str) -> Result<System, NoProgram> {
-    let (kind, command) = name.split_once(':').ok_or(NoProgram::NotOne)?;
+/// Returns an error if the prefix or service is unknown, or if the command line is invalid.
+pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
+    let (kind, command) = name.split_once(':').ok_or(ParseProgramError::MissingPrefix)?;
     let (prefix, service) = kind.split_once('/').map_or((kind, None), |(prefix, service)| (prefix, Some(service)));
     let pace = match prefix {
-        PREFIX => Pace::Lockstep,
-        IN_REAL_TIME => Pace::RealTime,
-        _ => return Err(NoProgram::NotOne),
+        LOCKSTEP_PREFIX => ClockMode::Lockstep,
+        REAL_TIME_PREFIX => ClockMode::RealTime,
+        _ => return Err(ParseProgramError::MissingPrefix),
     };
     let unknown = |service: &str| match service {
-        "kafka" | "txn-rw-register" => NoProgram::Unsupported(service.to_owned()),
-        _ => NoProgram::Service(service.to_owned()),
+        "kafka" | "txn-rw-register" => ParseProgramError::UnsupportedWorkload(service.to_owned()),
+        _ => ParseProgramError::UnknownService(service.to_owned()),
     };
     let service = service.map(|name| name.parse().map_err(|_| unknown(name))).transpose()?;
-    system(command, service.unwrap_or_default(), pace)
+    from_command(command, service.unwrap_or_default(), pace)
 }
 
-/// The system of a program: one record for each name, for as long as this process lives.
-fn registered(program: Program) -> System {
+/// Returns the system for a program. Each name's descriptor is created once and leaked.
+fn intern(program: NodeProgram) -> System {
     static KNOWN: Mutex<BTreeMap<&'static str, System>> = Mutex::new(BTreeMap::new());
     let mut known = lock(&KNOWN);
     if let Some(system) = known.get(program.name.as_str()) {
         return *system;
     }
-    let program: &'static Program = Box::leak(Box::new(program));
-    let make = move |scenario: &Scenario, deployment: &Deployment| made(program, scenario, deployment);
-    let starts = move || program.starts();
-    let repeats = program.pace == Pace::Lockstep;
-    let system = System::new(Box::leak(Box::new(Record {
+    let program: &'static NodeProgram = Box::leak(Box::new(program));
+    let make = move |scenario: &Scenario, deployment: &Deployment| instantiate(program, scenario, deployment);
+    let starts = move || program.check_startup();
+    let is_deterministic = program.clock_mode == ClockMode::Lockstep;
+    let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,
-        make: Box::leak(Box::new(make)),
-        promises_as: None,
-        program: Some(system::Program { repeats, starts: Box::leak(Box::new(starts)) }),
+        factory: Box::leak(Box::new(make)),
+        expectations_from: None,
+        program: Some(system::ExternalProgram { is_deterministic, check_starts: Box::leak(Box::new(starts)) }),
     })));
     known.insert(&program.name, system);
     system
 }
 
-/// A fresh cluster, with the model of its service if that is not the store.
-fn made(program: &'static Program, scenario: &Scenario, deployment: &Deployment) -> Made {
-    let Some(model) = services::model(program.service) else {
-        return NodesCluster::new(program, Arc::new(Store), deployment).into();
+/// Creates a cluster and, for services other than the key-value store, its checker.
+fn instantiate(program: &'static NodeProgram, scenario: &Scenario, deployment: &Deployment) -> SystemInstance {
+    let Some(workload) = services::checked_workload(program.service) else {
+        return NodesCluster::new(program, Arc::new(LinKvWorkload), deployment).into();
     };
-    let cluster = NodesCluster::new(program, model.clone(), deployment);
-    let judge = ServiceJudge { cluster: cluster.clone(), model, consistency: scenario.workload.consistency };
-    Made { object: Some(Arc::new(judge)), ..cluster.into() }
+    let cluster = NodesCluster::new(program, workload.clone(), deployment);
+    let checker = ServiceChecker { cluster: cluster.clone(), workload, consistency: scenario.workload.consistency };
+    SystemInstance { checker: Some(Arc::new(checker)), ..cluster.into() }
 }
 
 #[cfg(test)]
@@ -122,27 +126,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_found_again_by_its_name() {
-        for service in [Service::LinKv, Service::UniqueIds] {
-            let program = system(" python3 'my raft.py' -v ", service, Pace::Lockstep).unwrap();
-            assert_eq!(named(program.name()), Ok(program));
+    fn program_name_round_trips() {
+        for service in [NodeService::LinKv, NodeService::UniqueIds] {
+            let program = from_command(" python3 'my raft.py' -v ", service, ClockMode::Lockstep).unwrap();
+            assert_eq!(from_name(program.name()), Ok(program));
         }
-        assert_eq!(system("echo", Service::Echo, Pace::Lockstep).unwrap().name(), "nodes/echo:echo");
-        assert_eq!(named("nodes/lin-kv:echo").unwrap().name(), "nodes:echo");
-        let own = system("./node", Service::Echo, Pace::RealTime).unwrap();
-        assert_eq!(own.name(), "maelstrom/echo:./node");
-        assert_eq!(named(own.name()), Ok(own));
-        assert!(!own.repeats());
+        assert_eq!(from_command("echo", NodeService::Echo, ClockMode::Lockstep).unwrap().name(), "nodes/echo:echo");
+        assert_eq!(from_name("nodes/lin-kv:echo").unwrap().name(), "nodes:echo");
+        let real_time = from_command("./node", NodeService::Echo, ClockMode::RealTime).unwrap();
+        assert_eq!(real_time.name(), "maelstrom/echo:./node");
+        assert_eq!(from_name(real_time.name()), Ok(real_time));
+        assert!(!real_time.is_deterministic());
     }
 
     #[test]
-    fn what_is_no_program_is_told_why() {
-        let told = |name| named(name).unwrap_err().to_string();
-        assert!(told("raft").contains("begins with `nodes:`"));
-        assert!(told("node:x").contains("begins with `nodes:`"));
-        assert!(told("nodes/list:x").contains("`list`; the services are lin-kv, echo, unique-ids"));
-        assert!(told("nodes:python3 'raft.py").contains("quotes"));
-        assert!(told("nodes:  ").contains("no command"));
-        assert!(told("nodes:a\nb").contains("line breaks"));
+    fn invalid_names_are_explained() {
+        let error_of = |name| from_name(name).unwrap_err().to_string();
+        assert!(error_of("raft").contains("starts with `nodes:`"));
+        assert!(error_of("node:x").contains("starts with `nodes:`"));
+        assert!(error_of("nodes/list:x").contains("`list`; expected one of lin-kv, echo, unique-ids"));
+        assert!(error_of("nodes:python3 'raft.py").contains("quotes"));
+        assert!(error_of("nodes:  ").contains("no command"));
+        assert!(error_of("nodes:a\nb").contains("line breaks"));
     }
 }

@@ -1,48 +1,48 @@
-//! For tests of your own application on openraft 0.10: wrappers around its storage, so that Raft's invariants are checked, and the
-//! faults of disks reach a log that is kept in memory.
+//! Storage wrappers for testing applications built on openraft 0.10. They enable the Raft invariant checks and apply
+//! disk faults to an in-memory log.
 //!
-//! [`ObservedLog`] goes around the log, [`ObservedMachine`] around the state machine. Nothing else has to change: with schism's feature
-//! `interpose`, openraft's runtime on tokio goes by the seed and by simulated time, and a network that takes its sockets from
-//! [`schism::net`] meets the faults. `examples/openraft` is such a test.
+//! Wrap the log in [`ObservedLog`] and the state machine in [`ObservedStateMachine`]. Nothing else has to change. With
+//! schism's `interpose` feature, openraft's tokio runtime uses the seed and simulated time, and a network built on
+//! [`run_grader::net`] sockets is subject to network faults. See `examples/openraft` for a complete test.
 //!
-//! The wrappers fit every application whose node ids are host ids (1 for `n1`) and whose `LeaderId` and `Term` are openraft's defaults.
-//! For openraft 0.9 there are others, in `schism` itself (feature `openraft`).
+//! The wrappers support any application whose node IDs are host IDs (1 for `n1`) and that uses openraft's default
+//! `LeaderId` and `Term`. The wrappers for openraft 0.9 are in `schism` itself, behind the `openraft` feature.
 
-mod flushed;
+mod flush_callback;
 mod log;
-mod machine;
+mod state_machine;
 
 pub use log::ObservedLog;
-pub use machine::ObservedMachine;
+pub use state_machine::ObservedStateMachine;
 
 use openraft_0_10::entry::RaftEntry;
 use openraft_0_10::impls::leader_id_adv::LeaderId;
 use openraft_0_10::type_config::alias::{EntryOf, LogIdOf, StoredMembershipOf};
 use openraft_0_10::{LogId, RaftTypeConfig};
-use schism::systems::observer::{Members, host_id};
+use schism::systems::observer::{MembershipId, host_id};
 use schism::trace::LogPosition;
 use schism::trace::encoding::hash;
 
-/// The types of an application that can be observed.
-pub trait Application: RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>> {}
+/// An openraft type configuration that the wrappers support.
+pub trait SupportedTypeConfig: RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>> {}
 
-impl<C: RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>>> Application for C {}
+impl<C: RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>>> SupportedTypeConfig for C {}
 
-/// A log id as the trace has it.
-pub fn position(log_id: &LogId<LeaderId<u64, u64>>) -> LogPosition {
+/// Converts an openraft log ID to a trace position.
+pub fn log_position(log_id: &LogId<LeaderId<u64, u64>>) -> LogPosition {
     LogPosition { term: log_id.leader_id.term, leader: host_id(log_id.leader_id.node_id), index: log_id.index }
 }
 
-/// Where an entry is in the log.
-fn at<C: Application>(entry: &EntryOf<C>) -> LogPosition {
+/// Returns the position of an entry in the log.
+fn entry_position<C: SupportedTypeConfig>(entry: &EntryOf<C>) -> LogPosition {
     let (leader, index) = entry.log_id_parts();
     LogPosition { term: leader.term, leader: host_id(leader.node_id), index }
 }
 
-fn upto<C: Application>(log_id: &Option<LogIdOf<C>>) -> Option<LogPosition> {
-    log_id.as_ref().map(position)
+fn optional_position<C: SupportedTypeConfig>(log_id: &Option<LogIdOf<C>>) -> Option<LogPosition> {
+    log_id.as_ref().map(log_position)
 }
 
-fn members<C: Application>(stored: &StoredMembershipOf<C>) -> Option<Members> {
-    stored.log_id().as_ref().map(|log_id| (position(log_id), hash(stored.membership())))
+fn members<C: SupportedTypeConfig>(stored: &StoredMembershipOf<C>) -> Option<MembershipId> {
+    stored.log_id().as_ref().map(|log_id| (log_position(log_id), hash(stored.membership())))
 }

@@ -1,53 +1,55 @@
-//! A log storage whose calls are recorded.
+//! A log storage wrapper that records calls in the trace.
 
-use crate::flushed::flushed;
-use crate::{Application, at, position, upto};
+use crate::flush_callback::flush_callback;
+use crate::{SupportedTypeConfig, entry_position, log_position, optional_position};
 use openraft_0_10::entry::RaftEntry;
 use openraft_0_10::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft_0_10::type_config::alias::{LogIdOf, VoteOf};
 use openraft_0_10::vote::RaftVote;
 use openraft_0_10::{Config, OptionalSend, RaftLogReader};
 use schism::host::Host;
-use schism::kv::Tag;
-use schism::systems::observer::{Observer, Vote, host_id};
+use schism::kv::RequestId;
+use schism::systems::observer::{ObservedVote, StorageObserver, host_id};
 use schism::trace::encoding::hash;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
 
-/// A log storage, or a reader of it, whose calls are recorded.
-pub struct ObservedLog<C: Application, L> {
+/// A wrapper around a log storage or log reader that records calls in the trace.
+pub struct ObservedLog<C: SupportedTypeConfig, L> {
     inner: L,
-    observer: Observer,
-    /// Where faults of the disk come from.
+    observer: StorageObserver,
+    /// The host whose disk faults apply to writes, or `None` if the inner storage is exposed to them directly.
     disk: Option<Host>,
-    has_begun: bool,
-    /// Whether a leader that restarts goes on leading in its term.
+    has_started: bool,
+    /// Whether a restarted leader resumes leadership in the same term.
     restores_leader: bool,
-    command: fn(&C::Entry) -> Option<Tag>,
+    request_id_of: fn(&C::Entry) -> Option<RequestId>,
 }
 
-impl<C: Application, L> ObservedLog<C, L> {
-    /// Records at `host` what a node with this configuration does to its log.
+impl<C: SupportedTypeConfig, L> ObservedLog<C, L> {
+    /// Wraps `inner` and records the log operations of a node with configuration `config` on `host`.
     ///
-    /// Each write asks the host's disk first: if that is slow, full or broken, the write is, too.
+    /// Every write is subject to the host's disk faults: it is delayed if the disk is slow, and fails if the disk is
+    /// full or faulty.
     pub fn new(inner: L, host: Host, config: &Config) -> Self {
         let restores_leader = config.enable_leader_restore.unwrap_or(true);
-        let observer = Observer::new(host.clone()).starts();
-        ObservedLog { inner, observer, disk: Some(host), has_begun: false, restores_leader, command: |_| None }
+        let observer = StorageObserver::new(host.clone()).with_new_incarnation();
+        ObservedLog { inner, observer, disk: Some(host), has_started: false, restores_leader, request_id_of: |_| None }
     }
 
-    /// For a log that is kept on [`Host::disk`], where the faults reach it without this wrapper.
-    pub fn on_disk(self) -> Self {
+    /// Disables disk faults in this wrapper. Use this for a log stored on [`Host::disk`], which is already subject to
+    /// them.
+    pub fn without_disk_faults(self) -> Self {
         ObservedLog { disk: None, ..self }
     }
 
-    /// Says which client's command an entry carries.
-    pub fn commands(self, command: fn(&C::Entry) -> Option<Tag>) -> Self {
-        ObservedLog { command, ..self }
+    /// Sets the function that extracts the client's request ID from a log entry.
+    pub fn with_request_ids(self, request_id_of: fn(&C::Entry) -> Option<RequestId>) -> Self {
+        ObservedLog { request_id_of, ..self }
     }
 
-    async fn write(&self, writes: usize) -> io::Result<()> {
+    async fn apply_disk_faults(&self, writes: usize) -> io::Result<()> {
         match &self.disk {
             Some(host) => host.disk_operation(writes as u32).await,
             None => Ok(()),
@@ -55,64 +57,64 @@ impl<C: Application, L> ObservedLog<C, L> {
     }
 }
 
-fn voted<C: Application>(vote: &VoteOf<C>) -> Vote {
+fn convert_vote<C: SupportedTypeConfig>(vote: &VoteOf<C>) -> ObservedVote {
     let leader = vote.leader_id();
-    Vote { term: leader.term, candidate: host_id(leader.node_id), committed: vote.is_committed() }
+    ObservedVote { term: leader.term, candidate: host_id(leader.node_id), committed: vote.is_committed() }
 }
 
-impl<C: Application, L: RaftLogReader<C>> RaftLogReader<C> for ObservedLog<C, L> {
+impl<C: SupportedTypeConfig, L: RaftLogReader<C>> RaftLogReader<C> for ObservedLog<C, L> {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> io::Result<Vec<C::Entry>> {
-        self.observer.reading(at::<C>, self.inner.try_get_log_entries(range)).await
+        self.observer.observe_read(entry_position::<C>, self.inner.try_get_log_entries(range)).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<C::Entry>> {
-        self.observer.reading(at::<C>, self.inner.limited_get_log_entries(start, end)).await
+        self.observer.observe_read(entry_position::<C>, self.inner.limited_get_log_entries(start, end)).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<C>>> {
         let vote = self.inner.read_vote().await?;
-        let found = vote.as_ref().map(voted::<C>);
-        self.observer.read_vote(found);
-        // If a leader is not restored, openraft takes its saved vote for one that no quorum has granted.
-        let resumed = found.map(|vote| Vote { committed: vote.committed && self.restores_leader, ..vote });
-        resumed.into_iter().for_each(|vote| self.observer.resumes(vote));
+        let found = vote.as_ref().map(convert_vote::<C>);
+        self.observer.on_vote_read(found);
+        // Without leader restore, openraft treats the saved vote as not granted by a quorum.
+        let resumed = found.map(|vote| ObservedVote { committed: vote.committed && self.restores_leader, ..vote });
+        resumed.into_iter().for_each(|vote| self.observer.on_vote_restored(vote));
         Ok(vote)
     }
 }
 
-impl<C: Application, L: RaftLogStorage<C>> RaftLogStorage<C> for ObservedLog<C, L> {
+impl<C: SupportedTypeConfig, L: RaftLogStorage<C>> RaftLogStorage<C> for ObservedLog<C, L> {
     type LogReader = ObservedLog<C, L::LogReader>;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<C>> {
         let state = self.inner.get_log_state().await?;
-        // openraft asks twice while it starts.
-        if !std::mem::replace(&mut self.has_begun, true) {
-            self.observer.found_log(upto::<C>(&state.last_log_id));
+        // openraft calls this twice during startup.
+        if !std::mem::replace(&mut self.has_started, true) {
+            self.observer.on_log_loaded(optional_position::<C>(&state.last_log_id));
         }
         Ok(state)
     }
 
     async fn get_log_reader(&mut self) -> Self::LogReader {
         let inner = self.inner.get_log_reader().await;
-        let ObservedLog { restores_leader, command, .. } = *self;
+        let ObservedLog { restores_leader, request_id_of, .. } = *self;
         let (observer, disk) = (self.observer.clone(), self.disk.clone());
-        ObservedLog { inner, observer, disk, has_begun: true, restores_leader, command }
+        ObservedLog { inner, observer, disk, has_started: true, restores_leader, request_id_of }
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<C>) -> io::Result<()> {
-        self.write(1).await?;
+        self.apply_disk_faults(1).await?;
         self.inner.save_vote(vote).await?;
-        self.observer.saved_vote(voted::<C>(vote));
+        self.observer.on_vote_saved(convert_vote::<C>(vote));
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogIdOf<C>>) -> io::Result<()> {
-        // openraft lets the application choose whether to save this. A storage that may skip the write must not fail it.
+        // openraft makes saving the commit index optional, so disk faults must not fail this call.
         self.inner.save_committed(committed).await?;
-        upto::<C>(&committed).into_iter().for_each(|upto| self.observer.committed(upto));
+        optional_position::<C>(&committed).into_iter().for_each(|upto| self.observer.on_committed(upto));
         Ok(())
     }
 
@@ -126,39 +128,41 @@ impl<C: Application, L: RaftLogStorage<C>> RaftLogStorage<C> for ObservedLog<C, 
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<C::Entry> = entries.into_iter().collect();
-        self.write(entries.len()).await?;
-        entries.first().into_iter().for_each(|first| self.observer.changes_from(at::<C>(first).index));
-        let appended: Vec<_> =
-            entries.iter().map(|entry| (at::<C>(entry), hash(entry), (self.command)(entry))).collect();
+        self.apply_disk_faults(entries.len()).await?;
+        entries.first().into_iter().for_each(|first| self.observer.invalidate_from(entry_position::<C>(first).index));
+        let appended: Vec<_> = entries
+            .iter()
+            .map(|entry| (entry_position::<C>(entry), hash(entry), (self.request_id_of)(entry)))
+            .collect();
         for (entry, (at, payload, _)) in entries.iter().zip(&appended) {
-            self.observer.took(*at, *payload);
-            // The node goes by these members from now on, and not when the entry is durable.
+            self.observer.on_entry_accepted(*at, *payload);
+            // A membership takes effect when it is appended, not when it becomes durable.
             if let Some(members) = entry.get_membership() {
-                self.observer.appended_members(*at, members.get_joint_config(), members.learner_ids());
+                self.observer.on_membership_appended(*at, members.get_joint_config(), members.learner_ids());
             }
         }
         let observer = self.observer.clone();
-        let callback = flushed(move |result| {
-            // An entry that a power loss or another leader took before that was never in the log.
-            let appended = appended.into_iter().filter(|(at, ..)| result.is_ok() && observer.keeps(*at));
-            appended.for_each(|(at, payload, command)| observer.appended(at, payload, command));
+        let callback = flush_callback(move |result| {
+            // Skip entries that were removed by a power loss or truncated by another leader before the flush.
+            let appended = appended.into_iter().filter(|(at, ..)| result.is_ok() && observer.contains_entry(*at));
+            appended.for_each(|(at, payload, command)| observer.on_entry_durable(at, payload, command));
             callback.io_completed(result);
         });
         self.inner.append(entries, callback).await
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<C>>) -> io::Result<()> {
-        self.write(1).await?;
+        self.apply_disk_faults(1).await?;
         self.inner.truncate_after(last).await?;
         let from = last.map_or(0, |last| last.index + 1);
-        self.observer.truncated(from);
-        self.observer.changes_from(from);
+        self.observer.on_truncated(from);
+        self.observer.invalidate_from(from);
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogIdOf<C>) -> io::Result<()> {
-        self.write(1).await?;
-        self.observer.purged(position(&upto));
+        self.apply_disk_faults(1).await?;
+        self.observer.on_purged(log_position(&upto));
         self.inner.purge(upto).await
     }
 }

@@ -35,7 +35,7 @@ class Client:
         self.stream = self.connection.jetstream(timeout=TIMEOUT_S)
 
     def last(self, key):
-        """The sequence number of the key's last message (0 if there is none) and its value."""
+        """Returns the sequence number of the key's last message (0 if there is none) and its value."""
         try:
             message = wait(self.stream.get_last_msg(STREAM, f"{STREAM}.{key}"))
         except APIError as error:
@@ -78,7 +78,7 @@ class Monitor(Client):
         self.node, self.config = node, config
 
     def status(self):
-        # The JetStream API is answered by the leader. Only the monitoring port gives this node's own view.
+        # The leader serves the JetStream API. Only the monitoring port reports this node's own view.
         report = http_json(self.node, self.config.settings["monitoring_port"], "/jsz?accounts=true&streams=true")
         streams = [s for account in report.get("account_details") or [] for s in account.get("stream_detail") or []]
         if not streams:
@@ -90,7 +90,7 @@ class Monitor(Client):
         return {"leader": leader == name, "ready": bool(leader) and is_current}
 
     def has_stream(self):
-        """Whether the stream exists on other nodes. Creates it if it does not."""
+        """Returns whether the stream exists on other nodes, and creates it if it does not."""
         try:
             wait(self.stream.stream_info(STREAM))
             return True

@@ -21,12 +21,12 @@ import traceback
 
 Config = collections.namedtuple("Config", "nodes timeout_s settings")
 
-# How long a library should wait for the store. The harness has usually given up long before.
+# The timeout for client libraries. The harness usually times out much earlier.
 TIMEOUT_S = 10
 
 
 class Refused(Exception):
-    """The operation had no effect and will have none."""
+    """The operation did not and will not take effect."""
 
 
 def http_json(node, port, path, method="GET", body=None, headers=None):
@@ -44,7 +44,7 @@ def http_json(node, port, path, method="GET", body=None, headers=None):
 
 
 def serve(client, monitor, errors=(), session=None):
-    """Answers requests until standard input ends.
+    """Serves requests until standard input ends.
 
     `errors` are the exceptions by which the library reports a failure of the store or the network. They and OSError
     give `info`. Any other exception is a bug in the adapter and ends it, so that the store is not blamed.
@@ -85,7 +85,7 @@ class _Server:
         except Refused as error:
             response = {"type": "fail", "error": str(error)}
         except self.errors as error:
-            # A read has no effect, so it is safe to try another node.
+            # A read has no side effects, so it can safely be retried on another node.
             response = {"type": "fail" if request["f"] == "get" else "info", "error": repr(error)}
         with self.output_lock:
             print(json.dumps({"id": request["id"], **response}), file=self.output, flush=True)

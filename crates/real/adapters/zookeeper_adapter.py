@@ -27,7 +27,7 @@ class Client:
         self.zk.start(TIMEOUT_S)
 
     def read(self, key):
-        """The key's value and version."""
+        """Returns the value and version of a key."""
         self.zk.sync(f"/{key}")
         try:
             data, stat = self.zk.get(f"/{key}")

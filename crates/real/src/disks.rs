@@ -1,65 +1,67 @@
-//! The disks of a run whose scenario breaks disks: what the simulator's faults are to a file system.
+//! Maps the simulator's disk faults to faults of the nodes' file systems.
 
-use schism::fault::fold::{Active, DiskState};
+use schism::fault::active_faults::{ActiveFaults, DiskState};
 use schism::trace::HostId;
-use schism_files::faults::Faults;
-use schism_files::promise::Promise;
+use schism_files::crash_model::CrashModel;
+use schism_files::faults::DiskFaults;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// How long a sync takes on a healthy disk, as in the simulator.
-const SYNC: Duration = Duration::from_millis(1);
+/// The duration of a sync on a healthy disk, as in the simulator.
+const SYNC_LATENCY: Duration = Duration::from_millis(1);
 
-/// What survives a power loss without a sync; the two are those of [`Promise`].
+/// The model of which unsynced data survives a power loss. Mirrors [`CrashModel`] for the command line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Loss {
-    /// What ext4 does with its defaults.
+pub(crate) enum CrashModelArg {
+    /// The behaviour of ext4 with default options.
     #[default]
     Ext4,
-    /// Only what POSIX promises.
+    /// Only the guarantees of POSIX.
     Posix,
 }
 
-impl Loss {
-    /// The file system's word for it.
-    pub(crate) fn promise(self) -> Promise {
+impl CrashModelArg {
+    /// Converts to the file system's crash model.
+    pub(crate) fn to_crash_model(self) -> CrashModel {
         match self {
-            Loss::Ext4 => Promise::Ext4,
-            Loss::Posix => Promise::Posix,
+            CrashModelArg::Ext4 => CrashModel::Ext4,
+            CrashModelArg::Posix => CrashModel::Posix,
         }
     }
 
-    /// What it means, after "what was not synced is lost".
-    pub(crate) fn words(self) -> &'static str {
+    /// Describes the model, completing the phrase "unsynced data is lost".
+    pub(crate) fn description(self) -> &'static str {
         match self {
-            Loss::Ext4 => "as ext4 with its defaults loses it",
-            Loss::Posix => "as POSIX allows it at worst, which is more than ext4 with its defaults loses",
+            CrashModelArg::Ext4 => "as on ext4 with default options",
+            CrashModelArg::Posix => {
+                "in the worst way that POSIX allows, which loses more than ext4 with default options"
+            }
         }
     }
 }
 
-/// What became of the nodes' disks.
+/// Statistics on the disk faults of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Disks {
-    /// What a power loss takes.
-    pub loss: Loss,
-    /// How often the power went at a node.
+pub(crate) struct DiskStats {
+    /// The model of which unsynced data a power loss discards.
+    pub crash_model: CrashModelArg,
+    /// The number of power losses, summed over all nodes.
     pub power_losses: u32,
-    /// Unsynced writes that this took, as a whole or in part.
+    /// The number of unsynced writes that were lost completely or partially.
     pub lost_writes: u64,
-    /// And names of files.
+    /// The number of unsynced directory entries that were lost.
     pub lost_names: u64,
-    /// The nodes that ended by themselves and were started again, each with its last words.
-    pub ended: Vec<String>,
+    /// A description, including the last output, of each node that exited on its own and was restarted.
+    pub exits: Vec<String>,
 }
 
-/// What the active faults do to a host's disk.
-pub(crate) fn faults(active: &Active, host: HostId) -> Faults {
-    let DiskState { extra_ns, fails, full, loses_syncs, corrupt_ppm, torn, power_at, fails_singly: _ } =
+/// Returns the file system faults that the active faults cause on `host`.
+pub(crate) fn disk_faults(active: &ActiveFaults, host: HostId) -> DiskFaults {
+    let DiskState { extra_ns, fails, full, loses_syncs, corrupt_ppm, torn, power_at, has_single_errors: _ } =
         active.disk(host);
-    Faults {
-        sync_takes: SYNC + Duration::from_nanos(extra_ns),
+    DiskFaults {
+        sync_latency: SYNC_LATENCY + Duration::from_nanos(extra_ns),
         fails,
         full,
         loses_syncs,

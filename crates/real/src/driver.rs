@@ -1,256 +1,271 @@
-//! Drives a run by the wall clock: waits until the nodes are ready, lets clients and faults act, and ends.
+//! Drives a run in wall-clock time: waits for the nodes to become ready, then runs the clients and applies the faults.
 //!
-//! All of it is one thread. The router has another, since packets must not wait.
+//! The driver is single-threaded. The router has its own thread so that packets are not delayed.
 
 use super::clock::RunClock;
-use super::disks::{self, Disks};
-use super::error::RealError;
-use super::namespace::Networks;
-use super::nodes::{Ended, Node, Tended};
+use super::disks::{self, DiskStats};
+use super::error::RealRunError;
+use super::namespace::NetworkNamespaces;
+use super::nodes::{NodeFailure, NodePollResult, NodeProcesses};
 use super::router::Router;
-use super::store::{Store, View};
-use schism::clients::Clients;
-use schism::fault::fold::{Active, Edge, Phase, ProcessState, TargetRole};
+use super::store::{NodeStatus, StoreClient};
+use schism::clients::ClientWorkload;
+use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState, TargetRole, TransitionKind};
 use schism::host::Host;
 use schism::host::fabric::Fabric;
-use schism::host::processes::Panic;
+use schism::host::processes::NodePanic;
 use schism::rng;
-use schism::sim::{Workload, World};
-use schism::trace::{HostId, MOST_EVENTS, Role, Scope, What};
+use schism::sim::{SimulationSpec, Workload};
+use schism::trace::{EventKind, HostId, KeyScope, MAX_EVENTS, Role};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often processes and clients are looked after.
-const STEP: Duration = Duration::from_millis(2);
-/// How often each node is asked what it is, and how long it may take to answer.
-const LOOK: Duration = Duration::from_millis(50);
-const LOOK_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long the nodes may take until they are ready.
-const START: Duration = Duration::from_secs(120);
+/// The interval between checks of the processes and clients.
+const STEP_INTERVAL: Duration = Duration::from_millis(2);
+/// The interval between status requests to each node.
+const STATUS_INTERVAL: Duration = Duration::from_millis(50);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
+/// The time that the nodes may take to become ready.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Everything that takes part in a run.
+/// The state of a run on real processes.
 pub(crate) struct Driver<'a> {
-    /// Hosts, links and faults.
-    pub world: &'a World,
-    /// What all hosts share.
+    /// The hosts, links and fault schedule.
+    pub world: &'a SimulationSpec,
+    /// The state shared by all hosts.
     pub fabric: Arc<Fabric>,
-    /// Each host's network.
-    pub networks: Arc<Networks>,
-    /// Moves the packets.
+    /// The network namespace of each host.
+    pub networks: Arc<NetworkNamespaces>,
+    /// The packet router.
     pub router: Arc<Router>,
-    /// The run's time.
+    /// The clock of the run.
     pub clock: Arc<RunClock>,
-    /// The nodes' processes, `n1` first.
-    pub nodes: RefCell<Vec<Node>>,
-    /// What clients speak, if the nodes are other people's. Our own tell by themselves what they do.
-    pub store: Option<Rc<dyn Store>>,
-    /// What each node said last of itself.
-    pub views: RefCell<BTreeMap<HostId, View>>,
-    /// What became of the nodes' disks, if they have any of their own.
-    pub disks: RefCell<Disks>,
+    /// The nodes, starting with `n1`.
+    pub nodes: RefCell<Vec<NodeProcesses>>,
+    /// The client for a third-party system. Built-in nodes report their own state instead.
+    pub store: Option<Rc<dyn StoreClient>>,
+    /// The last status reported by each node.
+    pub statuses: RefCell<BTreeMap<HostId, NodeStatus>>,
+    /// Statistics on disk faults.
+    pub disks: RefCell<DiskStats>,
 }
 
 impl Driver<'_> {
-    /// From the start of the processes to the end of the run; returns the panics of our own nodes.
+    /// Starts the nodes and drives the run to its end. Returns the panics of built-in nodes.
     ///
     /// # Errors
-    /// When a process cannot be started or ends by itself otherwise, or the nodes do not get ready.
-    pub(crate) async fn run(self: Rc<Self>, clients: &Clients) -> Result<Vec<Panic>, RealError> {
-        self.set_disks();
-        self.begin().await?;
+    /// Returns an error if a process cannot be started or exits unexpectedly, or if the nodes do not become ready.
+    pub(crate) async fn run(self: Rc<Self>, clients: &ClientWorkload) -> Result<Vec<NodePanic>, RealRunError> {
+        self.update_disk_faults();
+        self.start_nodes().await?;
         for node in self.world.topology.node_ids() {
-            self.fabric.recorder().record(node, What::Start);
+            self.fabric.recorder().record(node, EventKind::Start);
         }
-        for (host, view) in self.views.borrow().iter() {
-            self.record_role(*host, *view);
+        for (host, status) in self.statuses.borrow().iter() {
+            self.record_role(*host, *status);
         }
         let store = self.store.iter();
-        let watch = store.flat_map(|store| self.world.topology.node_ids().map(|node| self.look_after(&**store, node)));
+        let monitors =
+            store.flat_map(|store| self.world.topology.node_ids().map(|node| self.monitor_node(&**store, node)));
         let hosts = self.world.topology.client_hosts().map(|(_, id)| Host::new(id, self.fabric.clone()));
-        let clients_run = hosts.map(|host| host.spawn(clients.client_host(host.clone())));
-        let tasks: Vec<_> = clients_run.collect();
+        let client_tasks = hosts.map(|host| host.spawn(clients.client_host(host.clone())));
+        let tasks: Vec<_> = client_tasks.collect();
         tokio::select! {
-            ended = self.steps(clients, &tasks) => match ended {
-                Err(RealError::Panicked(panic)) => Ok(vec![panic]),
-                ended => ended.map(|()| Vec::new()),
+            result = self.main_loop(clients, &tasks) => match result {
+                Err(RealRunError::Panicked(panic)) => Ok(vec![panic]),
+                result => result.map(|()| Vec::new()),
             },
-            () = all(watch) => unreachable!("nodes are watched for as long as the run lasts"),
+            () = run_forever(monitors) => unreachable!("node monitors never finish"),
         }
     }
 
-    /// Starts the processes. Other people's nodes are ready then, and the run's time begins; that of our own has begun.
+    /// Starts the node processes. For a third-party system, waits until it is ready and then starts the clock. For a
+    /// built-in system, the clock is already running.
     ///
     /// # Errors
-    /// When a process cannot be started or ends by itself, or the nodes do not get ready.
-    async fn begin(&self) -> Result<(), RealError> {
-        self.nodes.borrow_mut().iter_mut().for_each(Node::start);
+    /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
+    async fn start_nodes(&self) -> Result<(), RealRunError> {
+        self.nodes.borrow_mut().iter_mut().for_each(NodeProcesses::start);
         if let Some(store) = &self.store {
-            self.until_ready(&**store).await?;
-            // As if the store had been set up long ago: nobody syncs the name of the folder that he is given.
-            self.nodes.borrow().iter().for_each(Node::settle);
+            self.wait_until_ready(&**store).await?;
+            // Treat the store as long since installed. Stores do not sync the entry of the directory that they are
+            // given.
+            self.nodes.borrow().iter().for_each(NodeProcesses::sync_disk);
             self.clock.start();
         }
         Ok(())
     }
 
-    /// Waits until each node knows all the others and exactly one leads.
-    async fn until_ready(&self, store: &dyn Store) -> Result<(), RealError> {
-        let end = tokio::time::Instant::now() + START;
+    /// Waits until all nodes are ready and exactly one is the leader.
+    async fn wait_until_ready(&self, store: &dyn StoreClient) -> Result<(), RealRunError> {
+        let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
         let mut last_error = "none".to_owned();
         loop {
-            self.tend(false)?;
-            let mut views = BTreeMap::new();
+            self.poll_nodes(false)?;
+            let mut statuses = BTreeMap::new();
             for node in self.world.topology.node_ids() {
-                match tokio::time::timeout(LOOK_TIMEOUT, store.look(node)).await {
-                    Ok(Ok(view)) => drop(views.insert(node, view)),
+                match tokio::time::timeout(STATUS_TIMEOUT, store.status(node)).await {
+                    Ok(Ok(status)) => drop(statuses.insert(node, status)),
                     Ok(Err(error)) => last_error = format!("{node}: {error}"),
                     Err(_) => last_error = format!("{node}: no response"),
                 }
             }
-            let leaders = views.values().filter(|view| view.role == Role::Primary).count();
-            let ready = views.values().filter(|view| view.is_ready).count();
+            let leaders = statuses.values().filter(|status| status.role == Role::Leader).count();
+            let ready = statuses.values().filter(|status| status.is_ready).count();
             if ready == self.world.topology.nodes && leaders == 1 {
-                *self.views.borrow_mut() = views;
+                *self.statuses.borrow_mut() = statuses;
                 return Ok(());
             }
-            if tokio::time::Instant::now() >= end {
-                return Err(RealError::NotReady { ready, nodes: self.world.topology.nodes, leaders, last_error });
+            if tokio::time::Instant::now() >= deadline {
+                return Err(RealRunError::NotReady { ready, nodes: self.world.topology.nodes, leaders, last_error });
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(STATUS_INTERVAL).await;
         }
     }
 
-    /// Step by step, until the clients are done or their patience ends.
-    async fn steps(&self, clients: &Clients, tasks: &[tokio::task::JoinHandle<()>]) -> Result<(), RealError> {
-        let mut edges = self.world.timeline().edges.into_iter().peekable();
+    /// Applies faults and checks the nodes until the clients finish or their drain timeout expires.
+    async fn main_loop(
+        &self,
+        clients: &ClientWorkload,
+        tasks: &[tokio::task::JoinHandle<()>],
+    ) -> Result<(), RealRunError> {
+        let mut edges = self.world.timeline().transitions.into_iter().peekable();
         let quiet_ns = self.world.quiet_from_ns();
-        let limit_ns = quiet_ns + clients.patience().as_nanos() as u64;
+        let limit_ns = quiet_ns + clients.drain_timeout().as_nanos() as u64;
         loop {
             let now_ns = self.fabric.recorder().now_ns();
             clients.begin_instant(Duration::from_nanos(now_ns), &self.fabric);
             while let Some(edge) = edges.next_if(|edge| edge.t_ns <= now_ns) {
                 self.apply(&edge);
             }
-            self.strike();
-            self.tend(true)?;
+            self.apply_triggered_power_losses();
+            self.poll_nodes(true)?;
             if now_ns >= limit_ns || now_ns >= quiet_ns && clients.is_done(now_ns) {
                 return Ok(());
             }
-            // A client's task ends before that only by a panic, which was printed.
+            // A client task finishes this early only if it panicked, and the panic has been printed.
             if now_ns < quiet_ns && tasks.iter().any(tokio::task::JoinHandle::is_finished) {
-                return Err(RealError::Harness("a client panicked".to_owned()));
+                return Err(RealRunError::Harness("a client panicked".to_owned()));
             }
-            if self.fabric.recorder().events() > MOST_EVENTS {
-                return Err(RealError::Harness("the run has more events than are kept: make it shorter".to_owned()));
+            if self.fabric.recorder().event_count() > MAX_EVENTS {
+                return Err(RealRunError::Harness("the run exceeded the event limit; shorten the scenario".to_owned()));
             }
-            let until_edge = edges.peek().map_or(STEP, |edge| Duration::from_nanos(edge.t_ns.saturating_sub(now_ns)));
-            tokio::time::sleep(until_edge.min(STEP)).await;
+            let until_edge =
+                edges.peek().map_or(STEP_INTERVAL, |edge| Duration::from_nanos(edge.t_ns.saturating_sub(now_ns)));
+            tokio::time::sleep(until_edge.min(STEP_INTERVAL)).await;
         }
     }
 
-    /// Starts what is due, and looks whether everything still runs. `has_begun`: the run has.
+    /// Starts the processes that are due and checks that all are still running. `has_started` is `false` during
+    /// startup.
     ///
     /// # Errors
-    /// When a process cannot be started, or has ended by itself.
-    fn tend(&self, has_begun: bool) -> Result<(), RealError> {
-        self.store.iter().try_for_each(|store| store.check())?;
+    /// Returns an error if a process cannot be started or has exited unexpectedly.
+    fn poll_nodes(&self, has_started: bool) -> Result<(), RealRunError> {
+        self.store.iter().try_for_each(|store| store.check_health())?;
         let recorder = self.fabric.recorder();
         for (node, host) in self.nodes.borrow_mut().iter_mut().zip(self.world.topology.node_ids()) {
-            let tended = node.tend(&self.networks, has_begun);
-            if tended.as_ref().is_ok_and(|tended| tended.has_failed) {
-                self.fabric.disk_failed(host);
+            let result = node.poll(&self.networks, has_started);
+            if result.as_ref().is_ok_and(|result| result.has_disk_failed) {
+                self.fabric.report_disk_failure(host);
             }
-            match tended {
-                Err(Ended { why: _, panic: Some(said) }) => {
+            match result {
+                Err(NodeFailure { message: _, panic: Some(message) }) => {
                     let t_ns = self.fabric.recorder().now_ns();
-                    return Err(RealError::Panicked(Panic { host, t_ns, said }));
+                    return Err(RealRunError::Panicked(NodePanic { host, t_ns, message }));
                 }
-                Err(Ended { why, panic: None }) => return Err(RealError::Node(why)),
-                Ok(Tended { ended: Some(why), .. }) => {
-                    self.disks.borrow_mut().ended.push(why);
-                    self.views.borrow_mut().remove(&host);
-                    recorder.record(host, What::Crash);
-                    recorder.record(host, What::Start);
+                Err(NodeFailure { message: reason, panic: None }) => return Err(RealRunError::Node(reason)),
+                Ok(NodePollResult { exit: Some(reason), .. }) => {
+                    self.disks.borrow_mut().exits.push(reason);
+                    self.statuses.borrow_mut().remove(&host);
+                    recorder.record(host, EventKind::Crash);
+                    recorder.record(host, EventKind::Start);
                 }
-                Ok(Tended { has_synced: true, .. }) if has_begun => recorder.record(host, What::Sync { writes: 1 }),
+                Ok(NodePollResult { has_synced: true, .. }) if has_started => {
+                    recorder.record(host, EventKind::Sync { writes: 1 })
+                }
                 Ok(_) => {}
             }
         }
         Ok(())
     }
 
-    fn apply(&self, edge: &Edge) {
+    fn apply(&self, edge: &FaultTransition) {
         let (fabric, recorder) = (&self.fabric, self.fabric.recorder());
-        let resolved = match edge.phase {
-            Phase::Begin => fabric.with_active(|active| active.role(edge.fault)).and_then(|role| self.holder(role)),
+        let resolved = match edge.kind {
+            TransitionKind::Start => {
+                fabric.with_active(|active| active.role(edge.fault)).and_then(|role| self.resolve_role(role))
+            }
             _ => None,
         };
-        match edge.phase {
-            Phase::Begin => recorder.record(HostId::WORLD, What::FaultBegin { fault: edge.fault, resolved }),
-            Phase::End => recorder.record(HostId::WORLD, What::FaultEnd { fault: edge.fault }),
-            Phase::FlapUp | Phase::FlapDown => {}
+        match edge.kind {
+            TransitionKind::Start => {
+                recorder.record(HostId::WORLD, EventKind::FaultBegin { fault: edge.fault, resolved })
+            }
+            TransitionKind::End => recorder.record(HostId::WORLD, EventKind::FaultEnd { fault: edge.fault }),
+            TransitionKind::FlapUp | TransitionKind::FlapDown => {}
         }
-        self.change(|active| active.apply(edge, resolved));
+        self.update_faults(|active| active.apply(edge, resolved));
     }
 
-    /// Changes the set of active faults, and carries out what follows.
-    fn change(&self, change: impl FnOnce(&mut Active)) {
+    /// Modifies the set of active faults and applies the consequences to the router, disks and processes.
+    fn update_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
         let states = || -> Vec<ProcessState> {
             let nodes = self.world.topology.node_ids();
             self.fabric.with_active(|active| nodes.map(|node| active.process(node)).collect())
         };
         let before = states();
         self.fabric.with_active(change);
-        self.router.changed();
-        self.set_disks();
+        self.router.update_links();
+        self.update_disk_faults();
         for (index, (old, new)) in before.into_iter().zip(states()).enumerate() {
-            self.turn(index, old, new);
+            self.transition(index, old, new);
         }
     }
 
-    /// Tells all disks what is wrong with them now.
-    fn set_disks(&self) {
+    /// Applies the active disk faults to all disks.
+    fn update_disk_faults(&self) {
         for (node, host) in self.nodes.borrow().iter().zip(self.world.topology.node_ids()) {
-            node.set_faults(self.fabric.with_active(|active| disks::faults(active, host)));
+            node.set_faults(self.fabric.with_active(|active| disks::disk_faults(active, host)));
         }
     }
 
-    /// Carries out the power losses that waited for an operation of a disk which has come.
-    fn strike(&self) {
+    /// Applies the power losses that a disk operation has triggered.
+    fn apply_triggered_power_losses(&self) {
         for (index, host) in self.world.topology.node_ids().enumerate() {
-            if !self.nodes.borrow()[index].has_struck() {
+            if !self.nodes.borrow()[index].has_pending_power_loss() {
                 continue;
             }
             match self.fabric.with_active(|active| active.disk(host).power_at) {
-                Some(at) => self.change(|active| active.strike(at.whose)),
-                // The fault has ended meanwhile.
+                Some(at) => self.update_faults(|active| active.apply_deferred_power_loss(at.fault_id)),
+                // The fault has ended in the meantime.
                 None => {
                     let state = self.fabric.with_active(|active| active.process(host));
-                    self.turn(index, state, ProcessState::Off);
-                    self.turn(index, ProcessState::Off, state);
+                    self.transition(index, state, ProcessState::PoweredOff);
+                    self.transition(index, ProcessState::PoweredOff, state);
                 }
             }
         }
     }
 
-    /// The host that holds a role now. The follower is the lowest running node that is not the leader.
-    fn holder(&self, role: TargetRole) -> Option<HostId> {
+    /// Returns the host that currently has `role`. The follower is the first running node other than the leader.
+    fn resolve_role(&self, role: TargetRole) -> Option<HostId> {
         let leader = self.fabric.recorder().leader();
         match role {
             TargetRole::Leader => leader,
             TargetRole::Follower => {
                 self.world.topology.node_ids().find(|node| Some(*node) != leader && !self.fabric.is_down(*node))
             }
-            // Of an aimed fault, which does not act here.
+            // Only triggered faults have this target, and they are not supported here.
             TargetRole::There => None,
         }
     }
 
-    /// Brings a node's processes from one state into another.
-    fn turn(&self, index: usize, old: ProcessState, new: ProcessState) {
+    /// Moves a node's processes from one state to another.
+    fn transition(&self, index: usize, old: ProcessState, new: ProcessState) {
         let host = HostId(index as u16 + 1);
         let node = &mut self.nodes.borrow_mut()[index];
         if old == new {
@@ -258,60 +273,61 @@ impl Driver<'_> {
         }
         if old == ProcessState::Paused {
             node.resume();
-            self.fabric.recorder().record(host, What::Resume);
+            self.fabric.recorder().record(host, EventKind::Resume);
         }
-        if new == ProcessState::Off {
+        if new == ProcessState::PoweredOff {
             let mut disks = self.disks.borrow_mut();
             let seed = rng::hash(self.world.seed, &[0x7465_6172, u64::from(host.0), u64::from(disks.power_losses)]);
             let lost = node.power_off(seed);
             disks.power_losses += 1;
-            (disks.lost_writes, disks.lost_names) = (disks.lost_writes + lost.writes, disks.lost_names + lost.names);
-            let lost = (lost.writes + lost.names) as u32;
-            self.fabric.recorder().record(host, What::PowerOff { lost });
+            (disks.lost_writes, disks.lost_names) =
+                (disks.lost_writes + lost.writes, disks.lost_names + lost.dir_entries);
+            let lost = (lost.writes + lost.dir_entries) as u32;
+            self.fabric.recorder().record(host, EventKind::PowerOff { lost });
         }
-        match (old.is_dead(), new.is_dead()) {
+        match (old.is_down(), new.is_down()) {
             (false, true) => {
                 node.kill();
-                self.views.borrow_mut().remove(&host);
-                self.fabric.recorder().record(host, What::Crash);
+                self.statuses.borrow_mut().remove(&host);
+                self.fabric.recorder().record(host, EventKind::Crash);
             }
             (true, false) => {
                 node.start();
-                self.fabric.recorder().record(host, What::Start);
+                self.fabric.recorder().record(host, EventKind::Start);
             }
             _ => {}
         }
         if new == ProcessState::Paused {
             node.pause();
-            self.fabric.recorder().record(host, What::Pause);
+            self.fabric.recorder().record(host, EventKind::Pause);
         }
     }
 
-    /// Asks a node again and again what it is, and records what is new.
-    async fn look_after(&self, store: &dyn Store, node: HostId) {
+    /// Polls a node's status and records changes of role or term.
+    async fn monitor_node(&self, store: &dyn StoreClient, node: HostId) {
         loop {
-            tokio::time::sleep(LOOK).await;
-            let looked = tokio::time::timeout(LOOK_TIMEOUT, store.look(node)).await;
-            // A node that does not answer is what it was, as far as anybody knows.
-            let Ok(Ok(view)) = looked else { continue };
+            tokio::time::sleep(STATUS_INTERVAL).await;
+            let result = tokio::time::timeout(STATUS_TIMEOUT, store.status(node)).await;
+            // If the node does not respond, keep its last known status.
+            let Ok(Ok(status)) = result else { continue };
             let is_running = self.fabric.with_active(|active| active.process(node)) == ProcessState::Running;
-            let was = self.views.borrow().get(&node).copied();
-            let is_new = was.is_none_or(|was| (was.role, was.term) != (view.role, view.term));
+            let previous = self.statuses.borrow().get(&node).copied();
+            let is_new = previous.is_none_or(|previous| (previous.role, previous.term) != (status.role, status.term));
             if is_running && is_new {
-                self.views.borrow_mut().insert(node, view);
-                self.record_role(node, view);
+                self.statuses.borrow_mut().insert(node, status);
+                self.record_role(node, status);
             }
         }
     }
 
-    fn record_role(&self, node: HostId, view: View) {
-        let View { role, term, .. } = view;
-        self.fabric.recorder().record(node, What::Role { role, scope: Scope::All, term });
+    fn record_role(&self, node: HostId, status: NodeStatus) {
+        let NodeStatus { role, term, .. } = status;
+        self.fabric.recorder().record(node, EventKind::Role { role, scope: KeyScope::All, term });
     }
 }
 
-/// Runs all of these futures, for ever.
-async fn all(futures: impl Iterator<Item = impl Future<Output = ()>>) {
+/// Polls all futures concurrently and never completes.
+async fn run_forever(futures: impl Iterator<Item = impl Future<Output = ()>>) {
     let mut futures: Vec<_> = futures.map(Box::pin).collect();
     std::future::poll_fn::<(), _>(|context| {
         futures.retain_mut(|future| future.as_mut().poll(context).is_pending());

@@ -1,43 +1,43 @@
-//! Why a run on real processes cannot be made.
+//! The error type for runs on real processes.
 
-use schism::host::processes::Panic;
+use schism::host::processes::NodePanic;
 use std::io;
 use std::net::Ipv4Addr;
 
-/// Why there is no run.
+/// An error that prevents a run on real processes.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RealError {
-    /// The kernel or the distribution does not let this user make namespaces.
+pub(crate) enum RealRunError {
+    /// The kernel or the distribution does not allow this user to create namespaces.
     #[error("{0}")]
-    Forbidden(String),
-    /// A network cannot be made.
-    #[error("the network cannot be made: {0}")]
+    NamespacesForbidden(String),
+    /// The network could not be set up.
+    #[error("cannot set up the network: {0}")]
     Network(io::Error),
-    /// A node's process cannot be started, or has ended by itself.
+    /// A node process could not be started or exited unexpectedly.
     #[error("{0}")]
     Node(String),
-    /// A node of our own systems has panicked.
-    #[error("{} panicked: {}", .0.host, .0.said)]
-    Panicked(Panic),
+    /// A built-in node panicked.
+    #[error("{} panicked: {}", .0.host, .0.message)]
+    Panicked(NodePanic),
     /// An adapter exited, hung or broke the protocol.
     #[error("the adapter on {host} {problem}; its standard error ends with:\n{stderr}")]
     Adapter { host: Ipv4Addr, problem: String, stderr: String },
     /// An adapter did not start, usually because its client library is missing.
-    #[error("the adapter did not start: {problem}\nInstall what it needs with: {install}")]
+    #[error("the adapter did not start: {problem}\nInstall its dependencies with: {install}")]
     AdapterStart { problem: String, install: String },
-    /// The cluster did not come up.
+    /// The cluster did not become ready.
     #[error(
-        "the cluster did not get ready within two minutes: {ready} of {nodes} nodes know all the others, and {leaders} say \
-         that they lead; the last error was: {last_error}"
+        "the cluster did not become ready within two minutes: {ready} of {nodes} nodes are ready and {leaders} \
+         report being leader; last error: {last_error}"
     )]
     NotReady {
-        /// Nodes that know all the others.
+        /// The number of nodes that know all the others.
         ready: usize,
-        /// All nodes.
+        /// The total number of nodes.
         nodes: usize,
-        /// Nodes that say that they lead.
+        /// The number of nodes that report being leader.
         leaders: usize,
-        /// Why the last failed status request failed.
+        /// The error of the last failed status request.
         last_error: String,
     },
     /// The harness failed.

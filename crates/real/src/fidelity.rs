@@ -1,120 +1,128 @@
-//! How much a simulated run resembles the same run on real processes: the same scenario, system and seed, both ways.
+//! Measures how closely simulated runs match runs on real processes with the same scenario, system and seed.
 
 use schism::history::History;
-use schism::run::{Run, Verdict};
+use schism::run::{CompletedRun, Verdict};
 use serde::Serialize;
 
-/// A run both ways.
-pub(crate) struct Pair {
-    /// In the simulator.
-    pub simulated: Run,
-    /// On real processes.
-    pub real: Run,
+/// A simulated and a real run of the same seed.
+pub(crate) struct RunPair {
+    /// The run in the simulator.
+    pub simulated: CompletedRun,
+    /// The run on real processes.
+    pub real: CompletedRun,
 }
 
-/// What the pairs of one system under one scenario say together.
+/// The comparison of simulated and real runs for one system and scenario.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Row {
-    /// The scenario.
+pub(crate) struct FidelitySummary {
+    /// The name of the scenario.
     pub scenario: String,
-    /// The system.
+    /// The name of the system.
     pub system: String,
-    /// How many seeds were run both ways.
+    /// The number of seeds that ran in both modes.
     pub pairs: usize,
-    /// In how many the verdict and the failed checks of safety were the same.
+    /// The number of pairs with the same verdict and the same failed safety checks.
     pub same_verdict: usize,
-    /// In how many the same sites were served while faults were active: more or less than half of what was offered.
+    /// The number of pairs in which the same sites had more than half of their operations served during faults.
     pub same_sites: usize,
-    /// Half of the acknowledged operations were answered within this many milliseconds: simulated, real.
+    /// The median latency of acknowledged operations in milliseconds, as (simulated, real).
     pub latency_ms: (f64, f64),
-    /// The Kolmogorov-Smirnov distance of the two distributions of latency: 0 alike, 1 disjoint.
+    /// The Kolmogorov-Smirnov distance between the latency distributions, from 0 (identical) to 1 (disjoint).
     pub latency_distance: f64,
-    /// Milliseconds from the last fault's end until every site was served again: simulated, real.
-    pub recovered: (Recovered, Recovered),
-    /// The Kolmogorov-Smirnov distance of the two: 0 alike, 1 disjoint. A seed that never recovered counts as the longest.
+    /// The time from the end of the last fault until every site was served again, as (simulated, real).
+    pub recovered: (RecoveryStats, RecoveryStats),
+    /// The Kolmogorov-Smirnov distance between the recovery times. A seed that never recovered counts as the longest.
     pub recovered_distance: f64,
-    /// Lost acknowledged writes, median over the seeds: simulated, real.
+    /// The median number of lost acknowledged writes per seed, as (simulated, real).
     pub lost: (u64, u64),
 }
 
-/// How long it took over the seeds, in milliseconds; of those that recovered.
+/// Statistics on the recovery times of the seeds that recovered, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(crate) struct Recovered {
-    /// The shortest.
-    pub least: u64,
-    /// Half were no longer.
+pub(crate) struct RecoveryStats {
+    /// The shortest recovery time.
+    pub min: u64,
+    /// The median recovery time.
     pub median: u64,
-    /// The longest.
-    pub most: u64,
-    /// Seeds with which it never recovered.
+    /// The longest recovery time.
+    pub max: u64,
+    /// The number of seeds that never recovered.
     pub never: usize,
 }
 
-impl Recovered {
-    /// Of sorted times, where `None` is never.
-    fn of(sorted: &[u64]) -> Recovered {
+impl RecoveryStats {
+    /// Summarizes sorted recovery times, in which `NEVER` marks a seed that did not recover.
+    fn from_sorted(sorted: &[u64]) -> RecoveryStats {
         let times = &sorted[..sorted.partition_point(|time| *time < NEVER)];
-        Recovered {
-            least: times.first().copied().unwrap_or(0),
+        RecoveryStats {
+            min: times.first().copied().unwrap_or(0),
             median: median(times.to_vec()).unwrap_or(0),
-            most: times.last().copied().unwrap_or(0),
+            max: times.last().copied().unwrap_or(0),
             never: sorted.len() - times.len(),
         }
     }
 }
 
-/// Stands for a time that did not end.
+/// The recovery time of a run that never recovered.
 const NEVER: u64 = u64::MAX;
 
-impl Row {
-    /// Sums up pairs of one system under one scenario; `None` if there are none.
-    pub(crate) fn of(pairs: &[Pair]) -> Option<Row> {
+impl FidelitySummary {
+    /// Summarizes the pairs of one system and scenario. Returns `None` if there are none.
+    pub(crate) fn from_pairs(pairs: &[RunPair]) -> Option<FidelitySummary> {
         let first = &pairs.first()?.real.outcome;
-        let latencies = |side: fn(&Pair) -> &Run| -> Vec<u64> {
+        let latencies = |side: fn(&RunPair) -> &CompletedRun| -> Vec<u64> {
             let mut all: Vec<u64> = pairs.iter().flat_map(|pair| latencies(&side(pair).history)).collect();
             all.sort_unstable();
             all
         };
         let (simulated, real) = (latencies(|pair| &pair.simulated), latencies(|pair| &pair.real));
-        let over = |side: fn(&Pair) -> &Run, of: fn(&Run) -> u64| -> Vec<u64> {
-            let mut all: Vec<u64> = pairs.iter().map(|pair| of(side(pair))).collect();
+        let sorted_metric = |side: fn(&RunPair) -> &CompletedRun, metric: fn(&CompletedRun) -> u64| -> Vec<u64> {
+            let mut all: Vec<u64> = pairs.iter().map(|pair| metric(side(pair))).collect();
             all.sort_unstable();
             all
         };
-        let both = |of: fn(&Run) -> u64| (over(|pair| &pair.simulated, of), over(|pair| &pair.real, of));
+        let both = |metric: fn(&CompletedRun) -> u64| {
+            (sorted_metric(|pair| &pair.simulated, metric), sorted_metric(|pair| &pair.real, metric))
+        };
         let (lost_simulated, lost_real) = both(|run| run.outcome.lost_acked_writes);
         let recovered = both(|run| run.outcome.recovered_ms.unwrap_or(NEVER));
         let ms = |ns: &[u64]| median(ns.to_vec()).unwrap_or(0) as f64 / 1e6;
-        Some(Row {
+        Some(FidelitySummary {
             scenario: first.scenario.clone(),
             system: first.system.clone(),
             pairs: pairs.len(),
-            same_verdict: pairs.iter().filter(|pair| found(&pair.simulated) == found(&pair.real)).count(),
-            same_sites: pairs.iter().filter(|pair| served(&pair.simulated) == served(&pair.real)).count(),
+            same_verdict: pairs
+                .iter()
+                .filter(|pair| verdict_and_checks(&pair.simulated) == verdict_and_checks(&pair.real))
+                .count(),
+            same_sites: pairs
+                .iter()
+                .filter(|pair| available_sites(&pair.simulated) == available_sites(&pair.real))
+                .count(),
             latency_ms: (ms(&simulated), ms(&real)),
-            latency_distance: distance(&simulated, &real),
-            recovered: (Recovered::of(&recovered.0), Recovered::of(&recovered.1)),
-            recovered_distance: distance(&recovered.0, &recovered.1),
+            latency_distance: ks_distance(&simulated, &real),
+            recovered: (RecoveryStats::from_sorted(&recovered.0), RecoveryStats::from_sorted(&recovered.1)),
+            recovered_distance: ks_distance(&recovered.0, &recovered.1),
             lost: (median(lost_simulated).unwrap_or(0), median(lost_real).unwrap_or(0)),
         })
     }
 }
 
-/// The verdict, and whether each of the three checks of clients' safety failed.
-fn found(run: &Run) -> (Verdict, Vec<String>) {
+/// Returns the verdict and the failed checks.
+fn verdict_and_checks(run: &CompletedRun) -> (Verdict, Vec<String>) {
     (run.outcome.verdict, run.outcome.failed_checks())
 }
 
-/// The sites of which most operations were served in time while faults were active.
-fn served(run: &Run) -> Vec<&str> {
-    let figures = run.outcome.availability.iter().filter(|figure| figure.during == "faults");
-    figures
-        .filter(|figure| figure.served.served_in_time * 2 > figure.served.offered)
-        .map(|figure| figure.site.as_str())
+/// Returns the sites that had most of their operations served in time during faults.
+fn available_sites(run: &CompletedRun) -> Vec<&str> {
+    let metrics = run.outcome.availability.iter().filter(|metric| metric.during == "faults");
+    metrics
+        .filter(|metric| metric.served.served_in_time * 2 > metric.served.offered)
+        .map(|metric| metric.site.as_str())
         .collect()
 }
 
-/// How long each acknowledged operation took, in nanoseconds.
+/// Returns the latency of each acknowledged operation, in nanoseconds.
 fn latencies(history: &History) -> impl Iterator<Item = u64> + '_ {
     let acknowledged = history.operations.iter().filter(|operation| operation.outcome().is_some());
     acknowledged.map(|operation| operation.end_ns.saturating_sub(operation.start_ns))
@@ -125,48 +133,55 @@ fn median(mut values: Vec<u64>) -> Option<u64> {
     values.get(values.len() / 2).copied()
 }
 
-/// The Kolmogorov-Smirnov distance of two sorted samples: the largest difference of their distribution functions.
-fn distance(a: &[u64], b: &[u64]) -> f64 {
+/// Returns the Kolmogorov-Smirnov distance between two sorted samples: the largest difference between their
+/// distribution functions.
+fn ks_distance(a: &[u64], b: &[u64]) -> f64 {
     if a.is_empty() || b.is_empty() {
         return f64::from(u8::from(a.len() != b.len()));
     }
-    let share = |of: &[u64], up_to: u64| of.partition_point(|value| *value <= up_to) as f64 / of.len() as f64;
-    a.iter().chain(b).map(|value| (share(a, *value) - share(b, *value)).abs()).fold(0.0, f64::max)
+    let cdf = |sample: &[u64], up_to: u64| sample.partition_point(|value| *value <= up_to) as f64 / sample.len() as f64;
+    a.iter().chain(b).map(|value| (cdf(a, *value) - cdf(b, *value)).abs()).fold(0.0, f64::max)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::run::{Options, System, run};
+    use schism::run::{RunOptions, System, run};
     use schism::scenario;
 
     #[test]
-    fn the_distance_of_two_samples_is_between_alike_and_disjoint() {
-        assert_eq!(distance(&[1, 2, 3], &[1, 2, 3]), 0.0);
-        assert_eq!(distance(&[1, 2], &[3, 4]), 1.0);
-        assert_eq!(distance(&[1, 2, 3, 4], &[3, 4, 5, 6]), 0.5);
-        assert_eq!((distance(&[], &[]), distance(&[], &[1])), (0.0, 1.0));
+    fn ks_distance_ranges_from_identical_to_disjoint() {
+        assert_eq!(ks_distance(&[1, 2, 3], &[1, 2, 3]), 0.0);
+        assert_eq!(ks_distance(&[1, 2], &[3, 4]), 1.0);
+        assert_eq!(ks_distance(&[1, 2, 3, 4], &[3, 4, 5, 6]), 0.5);
+        assert_eq!((ks_distance(&[], &[]), ks_distance(&[], &[1])), (0.0, 1.0));
     }
 
     #[test]
-    fn a_run_resembles_itself_and_not_another_system() {
-        let scenario = scenario::find("split-brain").expect("it is embedded");
+    fn run_matches_itself_but_not_another_system() {
+        let scenario = scenario::find_built_in("split-brain").expect("the scenario is embedded");
         let [raft, dual] = [System::RAFT, System::DUAL_PRIMARY]
-            .map(|system| run(&scenario, system, 7, &Options::default()).expect("it runs"));
-        let pair = |real: &Run| Pair { simulated: raft.clone(), real: real.clone() };
-        let same = Row::of(&[pair(&raft), pair(&raft)]).expect("there are pairs");
+            .map(|system| run(&scenario, system, 7, &RunOptions::default()).expect("the run failed"));
+        let pair = |real: &CompletedRun| RunPair { simulated: raft.clone(), real: real.clone() };
+        let same = FidelitySummary::from_pairs(&[pair(&raft), pair(&raft)]).expect("there are pairs");
         assert_eq!((same.pairs, same.same_verdict, same.same_sites, same.latency_distance), (2, 2, 2, 0.0));
-        let other = Row::of(&[pair(&raft), pair(&dual)]).expect("there are pairs");
-        assert_eq!((other.pairs, other.same_verdict), (2, 1), "a violation is no pass");
-        assert!(Row::of(&[]).is_none());
+        let other = FidelitySummary::from_pairs(&[pair(&raft), pair(&dual)]).expect("there are pairs");
+        assert_eq!((other.pairs, other.same_verdict), (2, 1), "a violation differs from a pass");
+        assert!(FidelitySummary::from_pairs(&[]).is_none());
         assert_eq!(same.recovered_distance, 0.0);
         let never = {
             let mut run = raft.clone();
             run.outcome.recovered_ms = None;
             run
         };
-        let one = Row::of(&[pair(&raft), pair(&never)]).expect("there are pairs");
-        assert_eq!((one.recovered.0.never, one.recovered.1.never, one.recovered_distance), (0, 1, 0.5));
-        assert_eq!(one.recovered.0.median, one.recovered.1.most, "what never recovered is no time");
+        let one_unrecovered = FidelitySummary::from_pairs(&[pair(&raft), pair(&never)]).expect("there are pairs");
+        assert_eq!(
+            (one_unrecovered.recovered.0.never, one_unrecovered.recovered.1.never, one_unrecovered.recovered_distance),
+            (0, 1, 0.5)
+        );
+        assert_eq!(
+            one_unrecovered.recovered.0.median, one_unrecovered.recovered.1.max,
+            "seeds that never recovered are excluded from the times"
+        );
     }
 }

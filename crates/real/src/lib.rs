@@ -1,43 +1,47 @@
-//! A scenario on real processes and a real kernel: the same schedule of faults, the same script of operations, the same
-//! checks. Linux only; `docs/REAL.md` says how it works and what was found.
+//! Runs a scenario against real processes on a real kernel, with the same fault schedule, workload and checks as the
+//! simulator. Linux only. See `docs/REAL.md` for the design and results.
 //!
-//! * `subject`: what is run as a node, from a file. `store`: the clients of etcd and Redis, and adapters for other stores.
-//! * `queue`: the verdict on a store that is a queue.
-//! * `start`: starts the `conductor` in namespaces of its own, and gets back what happened.
-//! * `conductor`: the process that holds a run. `driver`: what happens in it when, by the wall clock. `clock`: that clock.
-//! * `namespace`: the network of a host; `router`: moves packets by the simulator's links and faults.
-//! * `own`: a node of our own systems as a process. `wire`: its calls over TCP.
-//! * `fidelity`: how much a simulated run resembles a real one.
-//! * `nodes`: the processes of a node. `disks`: where they keep their data if a scenario breaks disks. `ineffective`: faults that cannot act here. `error`: why there is no run.
-//! * [`cli`]: the command `real`.
+//! * `system_spec`: the file that describes a third-party system. `store`: clients for etcd and Redis, and adapters for
+//!   other stores.
+//! * `queue`: the checker for queues.
+//! * `launch`: starts the `supervisor` in its own namespaces and collects the result.
+//! * `supervisor`: the process that owns a run. `driver`: applies the schedule in wall-clock time. `clock`: the clock
+//!   of a run.
+//! * `namespace`: the network namespace of a host. `router`: forwards packets according to the simulator's links and
+//!   faults.
+//! * `builtin_node`: runs a node of a built-in system as a process. `tcp_rpc`: its RPCs over TCP.
+//! * `fidelity`: compares simulated runs with real ones.
+//! * `nodes`: node processes. `disks`: their storage in scenarios with disk faults. `ineffective`: faults that have no
+//!   effect on real processes. `error`: the error type.
+//! * [`cli`]: the `real` command.
 #![cfg(target_os = "linux")]
 
-/// Embeds files from a directory of this crate, as (name, text).
+/// Embeds files from a directory of this crate as (name, contents) pairs.
 macro_rules! embed {
     ($directory:literal, $extension:literal: $($name:literal),*) => {
         &[$(($name, include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", $directory, "/", $name, $extension)))),*]
     };
 }
 
+mod builtin_node;
 pub mod cli;
 mod clock;
-mod conductor;
 mod disks;
 mod driver;
 mod error;
 mod fidelity;
 mod ineffective;
+mod launch;
 mod namespace;
 mod nodes;
-mod own;
 mod queue;
 mod router;
-mod start;
 mod store;
-mod subject;
-mod wire;
+mod supervisor;
+mod system_spec;
+mod tcp_rpc;
 
-use conductor::SystemUnderTest;
-use disks::{Disks, Loss};
-use router::Punctuality;
-use start::{Real, run};
+use disks::{CrashModelArg, DiskStats};
+use launch::{RealRun, run};
+use router::DeliveryLag;
+use supervisor::SystemUnderTest;

@@ -1,10 +1,10 @@
-//! The network of one host: a namespace, whose only way out is a TUN device, which the router holds.
+//! The network of each host: a namespace whose only external interface is a TUN device owned by the router.
 //!
-//! A thread enters a namespace to open a socket or to start a process there, and comes back. A socket belongs for ever
-//! to the namespace in which it was opened.
+//! A thread enters a namespace temporarily to open a socket or start a process. A socket stays in the namespace in
+//! which it was opened.
 
 use nix::sched::{CloneFlags, setns, unshare};
-use schism::host::address::address;
+use schism::host::address::host_address;
 use schism::trace::HostId;
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,92 +12,96 @@ use std::process::{Command, Stdio};
 use tokio::net::{TcpSocket, TcpStream};
 use tun_rs::{DeviceBuilder, SyncDevice};
 
-/// The name of the device in each namespace.
-const DEVICE: &str = "eth0";
-/// The longest packet in bytes, as on an Ethernet.
+const DEVICE_NAME: &str = "eth0";
+/// The maximum packet size in bytes, as on Ethernet.
 pub(crate) const MTU: u16 = 1500;
-/// The length of the network's prefix: every host is on the link.
-const PREFIX: u8 = 16;
+/// The length of the network prefix. All hosts are on the same link.
+const PREFIX_LEN: u8 = 16;
 
-/// The network namespaces of all hosts, by host; the world has none.
-pub(crate) struct Networks {
-    home: File,
+/// The network namespaces of all hosts except `HostId::WORLD`.
+pub(crate) struct NetworkNamespaces {
+    original: File,
     hosts: Vec<File>,
 }
 
-impl Networks {
-    /// Makes a namespace for each of so many hosts, and returns their devices in the same order, host 1 first.
+impl NetworkNamespaces {
+    /// Creates a namespace for each host and returns their devices in order, starting with host 1.
     ///
     /// # Errors
-    /// When the kernel refuses a namespace or a device.
-    pub(crate) fn new(hosts: usize) -> io::Result<(Networks, Vec<SyncDevice>)> {
-        let mut networks = Networks { home: File::open("/proc/self/ns/net")?, hosts: Vec::new() };
+    /// Returns an error if a namespace or a device cannot be created.
+    ///
+    /// # Panics
+    /// Panics if the thread that creates a namespace panics.
+    pub(crate) fn new(hosts: usize) -> io::Result<(NetworkNamespaces, Vec<SyncDevice>)> {
+        let mut networks = NetworkNamespaces { original: File::open("/proc/self/ns/net")?, hosts: Vec::new() };
         let mut devices = Vec::new();
         for id in (1..=hosts as u16).map(HostId) {
-            // A thread of its own: what cannot be undone half-way ends with it.
-            let made = std::thread::spawn(move || network(id)).join().expect("making a network does not panic");
-            let (namespace, device) = made?;
+            // Use a separate thread so that a partial failure leaves no thread in the wrong namespace.
+            let result =
+                std::thread::spawn(move || create_namespace(id)).join().expect("creating a namespace does not panic");
+            let (namespace, device) = result?;
             networks.hosts.push(namespace);
             devices.push(device);
         }
         Ok((networks, devices))
     }
 
-    /// Does something with the calling thread in a host's namespace.
+    /// Runs `task` with the calling thread in the namespace of `host`.
     ///
     /// # Errors
-    /// When the namespace cannot be entered.
+    /// Returns an error if the namespace cannot be entered.
     ///
     /// # Panics
-    /// If the thread cannot return: what it did next would act on another host.
+    /// Panics if the thread cannot return to its original namespace, because it would then act on the wrong host.
     pub(crate) fn within<T>(&self, host: HostId, task: impl FnOnce() -> T) -> io::Result<T> {
         setns(&self.hosts[host.index() - 1], CloneFlags::CLONE_NEWNET)?;
-        let done = task();
-        setns(&self.home, CloneFlags::CLONE_NEWNET).expect("a thread may return to its own namespace");
-        Ok(done)
+        let result = task();
+        setns(&self.original, CloneFlags::CLONE_NEWNET).expect("a thread may return to its own namespace");
+        Ok(result)
     }
 
     /// Opens a TCP connection from one host to another, or to itself.
     ///
     /// # Errors
-    /// As `connect(2)`.
-    pub(crate) async fn dial(&self, from: HostId, to: HostId, port: u16) -> io::Result<TcpStream> {
+    /// Returns an error if the socket cannot be created or `connect(2)` fails.
+    pub(crate) async fn connect(&self, from: HostId, to: HostId, port: u16) -> io::Result<TcpStream> {
         let socket = self.within(from, TcpSocket::new_v4)??;
         socket.set_nodelay(true)?;
-        socket.connect((address(to), port).into()).await
+        socket.connect((host_address(to), port).into()).await
     }
 }
 
-/// Moves the calling thread into a new namespace, and gives it a device and an address.
-fn network(id: HostId) -> io::Result<(File, SyncDevice)> {
-    unshare(CloneFlags::CLONE_NEWNET).map_err(|error| said("a network namespace", &error))?;
-    let device = DeviceBuilder::new().name(DEVICE).build_sync().map_err(|error| said("/dev/net/tun", &error))?;
+/// Moves the calling thread into a new namespace with a TUN device and an address.
+fn create_namespace(id: HostId) -> io::Result<(File, SyncDevice)> {
+    unshare(CloneFlags::CLONE_NEWNET).map_err(|error| with_context("cannot create a network namespace", &error))?;
+    let device =
+        DeviceBuilder::new().name(DEVICE_NAME).build_sync().map_err(|error| with_context("/dev/net/tun", &error))?;
     device.set_nonblocking(true)?;
-    let address = address(id);
-    ip(&format!(
-        "link set lo up\nlink set {DEVICE} mtu {MTU} addrgenmode none up\naddr add {address}/{PREFIX} dev {DEVICE}\n"
+    let address = host_address(id);
+    run_ip(&format!(
+        "link set lo up\nlink set {DEVICE_NAME} mtu {MTU} addrgenmode none up\naddr add {address}/{PREFIX_LEN} dev {DEVICE_NAME}\n"
     ))?;
     Ok((File::open("/proc/thread-self/ns/net")?, device))
 }
 
-/// An error with what it is about.
-fn said(what: &str, error: &dyn std::fmt::Display) -> io::Error {
-    io::Error::other(format!("{what}: {error}"))
+/// Returns an I/O error that prefixes `error` with `context`.
+fn with_context(context: &str, error: &dyn std::fmt::Display) -> io::Error {
+    io::Error::other(format!("{context}: {error}"))
 }
 
-/// Runs these commands of `ip` in the namespace of the calling thread.
-fn ip(commands: &str) -> io::Result<()> {
+/// Runs a batch of `run_ip` commands in the namespace of the calling thread.
+fn run_ip(commands: &str) -> io::Result<()> {
     let mut child = Command::new("ip")
         .args(["-batch", "-"])
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
-        .map_err(|error| said("the command `ip` (Debian's package iproute2)", &error))?;
-    child.stdin.take().expect("it is piped").write_all(commands.as_bytes())?;
-    let done = child.wait_with_output()?;
-    match done.status.success() {
+        .map_err(|error| with_context("cannot run `ip` (Debian package iproute2)", &error))?;
+    child.stdin.take().expect("stdin is piped").write_all(commands.as_bytes())?;
+    let output = child.wait_with_output()?;
+    match output.status.success() {
         true => Ok(()),
-        false => Err(said("ip", &String::from_utf8_lossy(&done.stderr).trim())),
+        false => Err(with_context("ip", &String::from_utf8_lossy(&output.stderr).trim())),
     }
 }

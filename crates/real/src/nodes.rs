@@ -1,17 +1,17 @@
-//! The processes of the nodes: started in the network of their host, and killed, paused and started again by faults. Where a
-//! scenario breaks disks, each node has one of its own.
+//! Starts node processes in their host's network namespace, and kills, pauses and restarts them for faults. In
+//! scenarios with disk faults, each node has its own disk.
 
+use super::builtin_node::{self, PANIC_EXIT_CODE};
 use super::clock::monotonic_ns;
-use super::namespace::Networks;
-use super::own::{self, PANICKED};
-use super::subject::Line;
+use super::namespace::NetworkNamespaces;
+use super::system_spec::ProcessSpec;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use schism::trace::HostId;
-use schism_files::faults::Faults;
-use schism_files::mount::{Disk, User};
-use schism_files::power::Lost;
-use schism_files::promise::Promise;
+use schism_files::crash_model::CrashModel;
+use schism_files::durability::LostChanges;
+use schism_files::faults::DiskFaults;
+use schism_files::mount::{DiskClient, MountedDisk};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -19,115 +19,126 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many lines of a process's output are shown when it ends by itself.
-const LAST_LINES: usize = 8;
-/// How much a node's disk holds: in memory, and only what is written.
+/// The number of output lines shown when a process exits unexpectedly.
+const TAIL_LINES: usize = 8;
+/// The capacity of a node's disk. Only written data occupies memory.
 const DISK_BYTES: u64 = 2 << 30;
-/// How long after its end a node on a disk that breaks is started again, as by a supervisor.
-const RESTART_NS: u64 = 1_000_000_000;
-/// How often a killed process is looked after.
-const WAIT: Duration = Duration::from_micros(200);
+/// The delay before a node that exited during a run with disk faults is restarted, as a process supervisor would do.
+const RESTART_DELAY_NS: u64 = 1_000_000_000;
+/// The interval between checks for the exit of a killed process.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// Why a node's processes do not run.
-pub(crate) struct Ended {
-    /// In words.
-    pub why: String,
-    /// What a node of our own said when it panicked, if that is why.
+/// The failure of a node process to start or to keep running.
+pub(crate) struct NodeFailure {
+    /// A description of the failure.
+    pub message: String,
+    /// The panic message, if a built-in node panicked.
     pub panic: Option<String>,
 }
 
-impl From<String> for Ended {
-    fn from(why: String) -> Ended {
-        Ended { why, panic: None }
+impl From<String> for NodeFailure {
+    fn from(reason: String) -> NodeFailure {
+        NodeFailure { message: reason, panic: None }
     }
 }
 
-/// What there is to say of a node that runs.
+/// The events observed when polling a node.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tended {
-    /// It ended by itself, with these last words, and will be started again.
-    pub ended: Option<String>,
-    /// It has synced its disk for the first time since its start.
+pub(crate) struct NodePollResult {
+    /// A description of the exit, if a process exited on its own and the node will be restarted.
+    pub exit: Option<String>,
+    /// Whether the node has synced its disk for the first time since it started.
     pub has_synced: bool,
-    /// A fault has made its disk fail, or return something wrong, since it was looked after last.
-    pub has_failed: bool,
+    /// Whether a fault has made the disk fail or return corrupt data since the last poll.
+    pub has_disk_failed: bool,
 }
 
-/// Takes what a node's process writes to standard output, if that is events.
-pub(crate) type Listener = Arc<dyn Fn(ChildStdout)>;
+/// A callback that receives the standard output of a process that writes events.
+pub(crate) type EventListener = Arc<dyn Fn(ChildStdout)>;
 
 /// The processes of one node.
-pub(crate) struct Node {
+pub(crate) struct NodeProcesses {
     host: HostId,
-    folder: PathBuf,
-    lines: Vec<Line>,
-    listener: Listener,
-    /// Those that run, with their index among the lines. Each leads a process group of its own.
+    data_dir: PathBuf,
+    specs: Vec<ProcessSpec>,
+    listener: EventListener,
+    /// The running processes with their index in `specs`. Each leads its own process group.
     running: Vec<(usize, Child)>,
-    /// Those that are still to be started, and when by the monotonic clock.
+    /// The processes yet to be started, as (monotonic start time, index).
     waiting: Vec<(u64, usize)>,
-    disk: Option<Disk>,
-    /// How often the disk was synced when the node started.
+    disk: Option<MountedDisk>,
+    /// The disk's sync count when the node started.
     syncs: Option<u64>,
-    /// How often its disk has failed so far.
+    /// The number of disk failures seen so far.
     failures: u64,
 }
 
-impl Node {
-    /// The processes of a node with this data folder, not started yet. `disk`: what to put on the folder.
+impl NodeProcesses {
+    /// Creates a node without starting its processes. If `disk` is set, mounts a disk with that crash model on the data
+    /// directory.
     ///
     /// # Errors
-    /// When its files cannot be written, or the disk cannot be mounted.
+    /// Returns an error if the node's files cannot be written or the disk cannot be mounted.
     pub(crate) fn new(
         host: HostId,
-        folder: &str,
-        lines: Vec<Line>,
-        listener: Listener,
-        disk: Option<Promise>,
-    ) -> io::Result<Node> {
-        let folder = PathBuf::from(folder);
-        fs::create_dir_all(&folder)?;
-        let disk = disk.map(|promise| Disk::new(&folder, promise, DISK_BYTES, User::Processes)).transpose()?;
-        for (name, text) in lines.iter().flat_map(|line| &line.files) {
-            fs::write(folder.join(name), text)?;
+        data_dir: &str,
+        specs: Vec<ProcessSpec>,
+        listener: EventListener,
+        disk: Option<CrashModel>,
+    ) -> io::Result<NodeProcesses> {
+        let data_dir = PathBuf::from(data_dir);
+        fs::create_dir_all(&data_dir)?;
+        let disk = disk
+            .map(|crash_model| MountedDisk::new(&data_dir, crash_model, DISK_BYTES, DiskClient::Processes))
+            .transpose()?;
+        for (name, text) in specs.iter().flat_map(|spec| &spec.files) {
+            fs::write(data_dir.join(name), text)?;
         }
         let (running, waiting, syncs, failures) = (Vec::new(), Vec::new(), None, 0);
-        let node = Node { host, folder, lines, listener, running, waiting, disk, syncs, failures };
-        node.settle();
+        let node = NodeProcesses { host, data_dir, specs, listener, running, waiting, disk, syncs, failures };
+        node.sync_disk();
         Ok(node)
     }
 
-    /// Plans the start of all processes; [`Node::tend`] starts each when its time has come.
+    /// Schedules all processes to start. [`Self::poll`] starts each one when it is due.
     pub(crate) fn start(&mut self) {
         self.start_at(monotonic_ns());
     }
 
     fn start_at(&mut self, at_ns: u64) {
-        let due = |line: &Line| at_ns + line.after_ms * 1_000_000;
-        self.waiting = self.lines.iter().enumerate().map(|(index, line)| (due(line), index)).collect();
-        self.syncs = self.disk.as_ref().map(|disk| disk.files().counts().0);
+        let due = |spec: &ProcessSpec| at_ns + spec.after_ms * 1_000_000;
+        self.waiting = self.specs.iter().enumerate().map(|(index, spec)| (due(spec), index)).collect();
+        self.syncs = self.disk.as_ref().map(|disk| disk.files().sync_and_failure_counts().0);
     }
 
-    /// Starts what is due, and looks after what runs. `has_begun`: the run has.
+    /// Starts the processes that are due and checks the running ones. `has_started` is `false` during startup.
     ///
     /// # Errors
-    /// When a process cannot be started, or has ended by itself; with its last words. During a run on disks that break it is
-    /// started again instead.
-    pub(crate) fn tend(&mut self, networks: &Arc<Networks>, has_begun: bool) -> Result<Tended, Ended> {
+    /// Returns an error, including the last output, if a process cannot be started or has exited. During a run with
+    /// disk faults, the node is restarted after an exit instead.
+    pub(crate) fn poll(
+        &mut self,
+        networks: &Arc<NetworkNamespaces>,
+        has_started: bool,
+    ) -> Result<NodePollResult, NodeFailure> {
         let now_ns = monotonic_ns();
         let due: Vec<usize> =
             self.waiting.extract_if(.., |(at_ns, _)| *at_ns <= now_ns).map(|(_, line)| line).collect();
         for index in due {
-            let line = &self.lines[index];
+            let line = &self.specs[index];
             let program = &line.command[0];
-            let failed = |error: io::Error| match error.kind() {
-                io::ErrorKind::NotFound => format!("there is no program `{program}`"),
-                _ => format!("`{program}` cannot be started on {}: {error}", self.host),
+            let describe_error = |error: io::Error| match error.kind() {
+                io::ErrorKind::NotFound => format!("program `{program}` not found"),
+                _ => format!("cannot start `{program}` on {}: {error}", self.host),
             };
-            self.disk.as_mut().map_or(Ok(()), Disk::power_on).map_err(failed)?;
-            let output = OpenOptions::new().create(true).append(true).open(log(&self.folder, index)).map_err(failed)?;
-            let spawn = || spawn(line, &self.folder, output);
-            let mut child = networks.within(self.host, spawn).and_then(|spawned| spawned).map_err(failed)?;
+            self.disk.as_mut().map_or(Ok(()), MountedDisk::power_on).map_err(describe_error)?;
+            let output = OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(log_path(&self.data_dir, index))
+                .map_err(describe_error)?;
+            let spawn = || spawn(line, &self.data_dir, output);
+            let mut child = networks.within(self.host, spawn).and_then(|spawned| spawned).map_err(describe_error)?;
             if let Some(output) = child.stdout.take() {
                 (self.listener)(output);
             }
@@ -135,108 +146,111 @@ impl Node {
         }
         for (index, child) in &mut self.running {
             if let Ok(Some(status)) = child.try_wait() {
-                let program = &self.lines[*index].command[0];
-                let said = last_lines(&log(&self.folder, *index));
-                let is_ours = self.lines[*index].input.is_some();
-                let why = format!("`{program}` on {} ended by itself ({status}); it said last:\n{said}", self.host);
-                let panic = (is_ours && status.code() == Some(PANICKED)).then(|| own::panic_said(&said));
-                if has_begun && panic.is_none() && self.disk.is_some() {
+                let program = &self.specs[*index].command[0];
+                let tail = last_lines(&log_path(&self.data_dir, *index));
+                let is_builtin = self.specs[*index].input.is_some();
+                let reason =
+                    format!("`{program}` on {} exited unexpectedly ({status}); last output:\n{tail}", self.host);
+                let panic =
+                    (is_builtin && status.code() == Some(PANIC_EXIT_CODE)).then(|| builtin_node::panic_message(&tail));
+                if has_started && panic.is_none() && self.disk.is_some() {
                     self.kill();
-                    self.start_at(now_ns + RESTART_NS);
-                    return Ok(Tended { ended: Some(why), ..Tended::default() });
+                    self.start_at(now_ns + RESTART_DELAY_NS);
+                    return Ok(NodePollResult { exit: Some(reason), ..NodePollResult::default() });
                 }
-                return Err(Ended { why, panic });
+                return Err(NodeFailure { message: reason, panic });
             }
         }
-        let Some(disk) = &self.disk else { return Ok(Tended::default()) };
-        let (syncs, failures) = disk.files().counts();
-        let has_synced = self.syncs.take_if(|then| syncs > *then).is_some();
-        let has_failed = std::mem::replace(&mut self.failures, failures) < failures;
-        Ok(Tended { ended: None, has_synced, has_failed })
+        let Some(disk) = &self.disk else { return Ok(NodePollResult::default()) };
+        let (syncs, failures) = disk.files().sync_and_failure_counts();
+        let has_synced = self.syncs.take_if(|initial| syncs > *initial).is_some();
+        let has_disk_failed = std::mem::replace(&mut self.failures, failures) < failures;
+        Ok(NodePollResult { exit: None, has_synced, has_disk_failed })
     }
 
-    /// Kills all processes, as by `kill -9`. What they have written stays.
+    /// Kills all processes with `SIGKILL`. Data that they have written is preserved.
     pub(crate) fn kill(&mut self) {
         self.waiting.clear();
         self.signal(Signal::SIGKILL);
         for (_, mut child) in self.running.drain(..) {
             while matches!(child.try_wait(), Ok(None)) {
-                // Whoever waits for a disk without power does so until it is unmounted, dead or not.
-                self.disk.iter_mut().filter(|disk| disk.files().is_off()).for_each(Disk::unmount);
-                std::thread::sleep(WAIT);
+                // A process blocked on a powered-off disk cannot exit until the disk is unmounted.
+                self.disk.iter_mut().filter(|disk| disk.files().is_off()).for_each(MountedDisk::unmount);
+                std::thread::sleep(EXIT_POLL_INTERVAL);
             }
         }
     }
 
-    /// Kills all processes, and takes the power from the disk. Returns what is lost, drawn from `seed` if the disk tears.
-    pub(crate) fn power_off(&mut self, seed: u64) -> Lost {
-        // First of all: what they do from now on must not count.
+    /// Kills all processes and powers off the disk. Returns the amount of lost data, which `seed` determines for torn
+    /// writes.
+    pub(crate) fn power_off(&mut self, seed: u64) -> LostChanges {
+        // Kill first, so that later writes do not count.
         self.signal(Signal::SIGKILL);
         let lost = self.disk.as_mut().map(|disk| disk.power_off(seed));
         self.kill();
         lost.unwrap_or_default()
     }
 
-    /// Whether the power went at an operation of the disk, and nobody has acted on it yet.
-    pub(crate) fn has_struck(&self) -> bool {
+    /// Returns `true` if a disk operation has triggered a power loss that has not been handled yet.
+    pub(crate) fn has_pending_power_loss(&self) -> bool {
         self.disk.as_ref().is_some_and(|disk| disk.files().is_off())
     }
 
-    /// All that is on its disk is durable.
-    pub(crate) fn settle(&self) {
+    /// Makes all data on the disk durable.
+    pub(crate) fn sync_disk(&self) {
         self.disk.iter().for_each(|disk| disk.files().sync_all());
     }
 
-    /// Other faults of its disk than before hold from now on.
-    pub(crate) fn set_faults(&self, faults: Faults) {
+    /// Replaces the active faults of the disk.
+    pub(crate) fn set_faults(&self, faults: DiskFaults) {
         if let Some(disk) = &self.disk {
             disk.files().set_faults(faults);
         }
     }
 
-    /// Stops all processes where they are.
+    /// Suspends all processes with `SIGSTOP`.
     pub(crate) fn pause(&self) {
         self.signal(Signal::SIGSTOP);
     }
 
-    /// Lets them go on.
+    /// Resumes all processes with `SIGCONT`.
     pub(crate) fn resume(&self) {
         self.signal(Signal::SIGCONT);
     }
 
     fn signal(&self, signal: Signal) {
         for (_, child) in &self.running {
-            // A group that is gone needs no signal.
+            // Ignore groups that have already exited.
             let _ = killpg(Pid::from_raw(child.id() as i32), signal);
         }
     }
 }
 
-/// Where a process's output is: beside the folder, or a power loss would take it.
-fn log(folder: &Path, index: usize) -> PathBuf {
-    folder.with_extension(format!("output-{index}.log"))
+/// Returns the path of a process's log file, which is outside the data directory so that it survives a power loss.
+fn log_path(dir: &Path, index: usize) -> PathBuf {
+    dir.with_extension(format!("output-{index}.log"))
 }
 
-fn spawn(line: &Line, folder: &Path, output: File) -> io::Result<Child> {
+fn spawn(spec: &ProcessSpec, dir: &Path, output: File) -> io::Result<Child> {
     use std::os::unix::process::CommandExt;
-    let mut child = Command::new(&line.command[0])
-        .args(&line.command[1..])
-        .current_dir(folder)
-        .stdin(if line.input.is_some() { Stdio::piped() } else { Stdio::null() })
-        .stdout(if line.input.is_some() { Stdio::piped() } else { output.try_clone()?.into() })
+    let mut child = Command::new(&spec.command[0])
+        .args(&spec.command[1..])
+        .current_dir(dir)
+        .stdin(if spec.input.is_some() { Stdio::piped() } else { Stdio::null() })
+        .stdout(if spec.input.is_some() { Stdio::piped() } else { output.try_clone()?.into() })
         .stderr(output)
         .process_group(0)
         .spawn()?;
-    if let (Some(input), Some(mut stdin)) = (&line.input, child.stdin.take()) {
+    if let (Some(input), Some(mut stdin)) = (&spec.input, child.stdin.take()) {
         stdin.write_all(input.as_bytes())?;
     }
     Ok(child)
 }
 
-/// The end of a file.
+/// Returns the last lines of a file, or an empty string if it cannot be read.
 pub(crate) fn last_lines(file: &Path) -> String {
     let text = fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LAST_LINES)..].join("\n")
+    lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
 }

@@ -1,7 +1,8 @@
-//! The router: moves IP packets from device to device, over the same links and by the same faults as in the simulator.
+//! Forwards IP packets between TUN devices, using the simulator's links and faults.
 //!
-//! Each packet is a datagram of [`link`](schism::host::link): what is lost is lost, and the kernels at the two ends
-//! retransmit. Its name for the chaos layer is its count among the packets of its kind on its directed link.
+//! Each packet is a datagram on a [`link`](run_grader::host::link). The router never retransmits; the kernels at both
+//! ends do. For per-message faults, a packet is identified by its index among the packets of its kind on its directed
+//! link.
 
 use super::clock::monotonic_ns;
 use super::namespace::MTU;
@@ -10,10 +11,10 @@ use rustix::event::{EventfdFlags, eventfd};
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
-use schism::host::address::host_at;
-use schism::host::carrier::{Letter, Sent};
-use schism::host::fabric::{Fabric, Sending};
-use schism::host::link::{Effect, End, Link, Policy};
+use schism::host::address::host_at_address;
+use schism::host::fabric::{Fabric, OutgoingMessage};
+use schism::host::link::{DeliveryPolicy, Link, LinkEffect, LinkEnd};
+use schism::host::network::{MessageMeta, SentMessage};
 use schism::trace::{DropReason, HostId, MessageKind};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -25,101 +26,101 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tun_rs::SyncDevice;
 
-/// The most packets that are read from one device before the others get their turn.
-const BATCH: usize = 64;
-/// What names the timer and the bell among the sources of events; devices go by their host, from 1.
-const TIMER: u64 = u64::MAX;
-const BELL: u64 = u64::MAX - 1;
-/// TCP's number in an IPv4 header.
-const TCP: u8 = 6;
+/// The maximum number of packets read from one device before the others are served.
+const MAX_BATCH: usize = 64;
+/// The epoll tokens of the timer and the wake-up event. A device's token is its host number.
+const TIMER_TOKEN: u64 = u64::MAX;
+const WAKE_TOKEN: u64 = u64::MAX - 1;
+/// The protocol number of TCP in an IPv4 header.
+const PROTOCOL_TCP: u8 = 6;
 
-/// A packet on its way.
+/// A packet in flight.
 #[derive(Clone)]
 struct Packet {
-    letter: Letter,
+    meta: MessageMeta,
     bytes: Arc<[u8]>,
 }
 
-struct Table {
-    /// By sender, then receiver.
+struct LinkTable {
+    /// The links, indexed by sender and then by receiver.
     links: Vec<Link<Packet>>,
-    /// When a link next has something to do. An entry counts if it is the one that `noted` has.
+    /// The next event time of each link. An entry is stale unless it matches `scheduled_ns`.
     due: BinaryHeap<Reverse<(u64, usize)>>,
-    /// The latest entry of each link; `u64::MAX`: none.
-    noted: Vec<u64>,
-    /// By how many nanoseconds packets were delivered after their time.
-    late_ns: Vec<u32>,
+    /// The time of each link's current entry in `due`, or `u64::MAX` if there is none.
+    scheduled_ns: Vec<u64>,
+    /// The delivery lag of each packet, in nanoseconds.
+    lags_ns: Vec<u32>,
 }
 
 /// Routes the packets of a run.
 pub(crate) struct Router {
     hosts: usize,
     fabric: Arc<Fabric>,
-    /// Host 1 first.
+    /// The TUN devices, starting with host 1.
     devices: Vec<SyncDevice>,
-    table: Mutex<Table>,
+    table: Mutex<LinkTable>,
     timer: OwnedFd,
-    bell: OwnedFd,
-    is_over: AtomicBool,
+    wake_fd: OwnedFd,
+    is_stopped: AtomicBool,
 }
 
-/// How the router kept its own time.
+/// Statistics on how late the router delivered packets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Punctuality {
-    /// Packets that it delivered.
+pub(crate) struct DeliveryLag {
+    /// The number of delivered packets.
     pub packets: u64,
-    /// By how many nanoseconds half of them were delivered after their time, at most.
+    /// The median lag, in nanoseconds.
     pub median_ns: u64,
-    /// The same for 99 of 100.
-    pub most_ns: u64,
+    /// The 99th percentile of the lag, in nanoseconds.
+    pub p99_ns: u64,
 }
 
 impl Router {
-    /// A router between these devices, with these latencies in nanoseconds, row by sender.
+    /// Creates a router between `devices`. `latency_ns` is the latency matrix, with one row per sender.
     ///
     /// # Errors
-    /// When the kernel has no timer left.
+    /// Returns an error if the timer or the event descriptor cannot be created.
     pub(crate) fn new(fabric: Arc<Fabric>, devices: Vec<SyncDevice>, latency_ns: &[u64]) -> io::Result<Arc<Router>> {
         let links: Vec<Link<Packet>> = latency_ns.iter().map(|latency_ns| Link::new(*latency_ns)).collect();
-        let noted = vec![u64::MAX; links.len()];
-        let table = Table { links, due: BinaryHeap::new(), noted, late_ns: Vec::new() };
+        let scheduled_ns = vec![u64::MAX; links.len()];
+        let table = LinkTable { links, due: BinaryHeap::new(), scheduled_ns, lags_ns: Vec::new() };
         Ok(Arc::new(Router {
             hosts: devices.len() + 1,
             fabric,
             devices,
             table: Mutex::new(table),
             timer: timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?,
-            bell: eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?,
-            is_over: AtomicBool::new(false),
+            wake_fd: eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?,
+            is_stopped: AtomicBool::new(false),
         }))
     }
 
-    /// Routes until [`Router::stop`].
+    /// Forwards packets until [`Router::stop`] is called.
     ///
     /// # Errors
-    /// When a device fails.
+    /// Returns an error if a device, the timer or epoll fails.
     pub(crate) fn run(&self) -> io::Result<()> {
-        let sources = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        let poller = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         for (device, host) in self.devices.iter().zip(1..) {
-            epoll::add(&sources, device, EventData::new_u64(host), EventFlags::IN)?;
+            epoll::add(&poller, device, EventData::new_u64(host), EventFlags::IN)?;
         }
-        epoll::add(&sources, &self.timer, EventData::new_u64(TIMER), EventFlags::IN)?;
-        epoll::add(&sources, &self.bell, EventData::new_u64(BELL), EventFlags::IN)?;
+        epoll::add(&poller, &self.timer, EventData::new_u64(TIMER_TOKEN), EventFlags::IN)?;
+        epoll::add(&poller, &self.wake_fd, EventData::new_u64(WAKE_TOKEN), EventFlags::IN)?;
         let mut events = [MaybeUninit::<epoll::Event>::uninit(); 64];
         let mut alarm_ns = 0;
-        while !self.is_over.load(Ordering::Acquire) {
-            let ready = match epoll::wait(&sources, &mut events, None) {
+        while !self.is_stopped.load(Ordering::Acquire) {
+            let ready = match epoll::wait(&poller, &mut events, None) {
                 Err(rustix::io::Errno::INTR) => continue,
                 ready => ready?.0,
             };
             for event in &*ready {
                 match event.data.u64() {
-                    TIMER => self.clear(&self.timer),
-                    BELL => self.clear(&self.bell),
-                    host => self.read(HostId(host as u16))?,
+                    TIMER_TOKEN => self.drain(&self.timer),
+                    WAKE_TOKEN => self.drain(&self.wake_fd),
+                    host => self.read_packets(HostId(host as u16))?,
                 }
             }
-            let next_ns = self.deliver();
+            let next_ns = self.deliver_due();
             if next_ns != alarm_ns {
                 self.set_alarm(next_ns)?;
                 alarm_ns = next_ns;
@@ -128,12 +129,12 @@ impl Router {
         Ok(())
     }
 
-    fn clear(&self, source: &OwnedFd) {
-        // It has nothing to say but that it rang.
+    fn drain(&self, source: &OwnedFd) {
+        // Only the wake-up matters, not the counter value.
         let _ = rustix::io::read(source, &mut [0; 8][..]);
     }
 
-    /// Sets the timer to an instant of the monotonic clock; 0 turns it off.
+    /// Sets the timer to a monotonic time, or disarms it if `at_ns` is 0.
     fn set_alarm(&self, at_ns: u64) -> io::Result<()> {
         let at = Timespec { tv_sec: (at_ns / 1_000_000_000) as i64, tv_nsec: (at_ns % 1_000_000_000) as _ };
         let once = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value: at };
@@ -141,35 +142,35 @@ impl Router {
         Ok(())
     }
 
-    /// The active faults have changed: informs the links.
-    pub(crate) fn changed(&self) {
+    /// Updates the links after the active faults have changed.
+    pub(crate) fn update_links(&self) {
         let hosts = || (0..self.hosts as u16).map(HostId);
         for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
             let state = self.fabric.with_active(|active| active.link(from, to));
-            self.with_link(from, to, |link, now_ns| link.changed(now_ns, state));
+            self.with_link(from, to, |link, now_ns| link.set_state(now_ns, state));
         }
-        // The thread that routes sleeps until the time that held back packets knew of.
-        let _ = rustix::io::write(&self.bell, &1u64.to_ne_bytes());
+        // Wake the routing thread, because released packets may be due before its timer.
+        let _ = rustix::io::write(&self.wake_fd, &1u64.to_ne_bytes());
     }
 
-    /// Ends [`Router::run`], and tells how punctual it was.
-    pub(crate) fn stop(&self) -> Punctuality {
-        self.is_over.store(true, Ordering::Release);
-        let _ = rustix::io::write(&self.bell, &1u64.to_ne_bytes());
-        let mut late_ns = std::mem::take(&mut self.table().late_ns);
-        late_ns.sort_unstable();
-        let share = |hundredth: usize| late_ns.get(late_ns.len() * hundredth / 100).copied().unwrap_or(0).into();
-        Punctuality { packets: late_ns.len() as u64, median_ns: share(50), most_ns: share(99) }
+    /// Stops [`Router::run`] and returns the delivery lag.
+    pub(crate) fn stop(&self) -> DeliveryLag {
+        self.is_stopped.store(true, Ordering::Release);
+        let _ = rustix::io::write(&self.wake_fd, &1u64.to_ne_bytes());
+        let mut lags_ns = std::mem::take(&mut self.table().lags_ns);
+        lags_ns.sort_unstable();
+        let percentile = |percent: usize| lags_ns.get(lags_ns.len() * percent / 100).copied().unwrap_or(0).into();
+        DeliveryLag { packets: lags_ns.len() as u64, median_ns: percentile(50), p99_ns: percentile(99) }
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, LinkTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads what a host sends.
-    fn read(&self, host: HostId) -> io::Result<()> {
+    /// Reads and routes a batch of packets from `host`.
+    fn read_packets(&self, host: HostId) -> io::Result<()> {
         let mut bytes = [0; MTU as usize];
-        for _ in 0..BATCH {
+        for _ in 0..MAX_BATCH {
             match self.devices[host.index() - 1].recv(&mut bytes) {
                 Ok(length) => self.route(host, &bytes[..length]),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
@@ -179,106 +180,114 @@ impl Router {
         Ok(())
     }
 
-    /// Puts a packet on its link. What is not from this host to another of the run goes nowhere.
+    /// Puts a packet on its link. Drops packets that are not addressed from `from` to another host of the run.
     fn route(&self, from: HostId, bytes: &[u8]) {
-        let Some((source, to, kind)) = header(bytes) else { return };
+        let Some((source, to, kind)) = parse_header(bytes) else { return };
         if source != from || to == from || !(1..self.hosts).contains(&to.index()) {
             return;
         }
-        let sending = Sending { from, to, class: kind, cause: None, payload: bytes, place: None };
-        let Sent { letter, fate, jitter_ns } = self.fabric.send(sending);
-        let packet = Packet { letter, bytes: bytes.into() };
-        self.with_link(from, to, |link, now_ns| link.send(now_ns, packet, Policy::Datagram, &fate, jitter_ns));
+        let sending = OutgoingMessage { from, to, class: kind, cause: None, payload: bytes, attempt_number: None };
+        let SentMessage { meta, decision, jitter_ns } = self.fabric.send(sending);
+        let packet = Packet { meta, bytes: bytes.into() };
+        self.with_link(from, to, |link, now_ns| {
+            link.send(now_ns, packet, DeliveryPolicy::Datagram, &decision, jitter_ns)
+        });
     }
 
-    /// Changes a link, records the effects, and notes when it next has something to do.
-    fn with_link(&self, from: HostId, to: HostId, change: impl FnOnce(&mut Link<Packet>, u64) -> Vec<Effect<Packet>>) {
-        let at = from.index() * self.hosts + to.index();
+    /// Modifies a link, records the effects and schedules the link's next event.
+    fn with_link(
+        &self,
+        from: HostId,
+        to: HostId,
+        change: impl FnOnce(&mut Link<Packet>, u64) -> Vec<LinkEffect<Packet>>,
+    ) {
+        let index = from.index() * self.hosts + to.index();
         let effects = {
             let mut table = self.table();
-            let effects = change(&mut table.links[at], monotonic_ns());
-            table.note(at);
+            let effects = change(&mut table.links[index], monotonic_ns());
+            table.schedule(index);
             effects
         };
         for effect in &effects {
-            let letter = effect.message().letter;
-            self.fabric.recorder().record(letter.from, letter.suffered(effect));
+            let meta = effect.message().meta;
+            self.fabric.recorder().record(meta.from, meta.effect_event(effect));
         }
     }
 
-    /// Delivers what has arrived; returns when there is more to do, 0 for never.
-    fn deliver(&self) -> u64 {
+    /// Delivers the packets that are due. Returns the time of the next event, or 0 if there is none.
+    fn deliver_due(&self) -> u64 {
         loop {
             let (arrived, effects) = {
                 let mut table = self.table();
                 let now_ns = monotonic_ns();
-                let Some(&Reverse((at_ns, at))) = table.due.peek() else { return 0 };
+                let Some(&Reverse((at_ns, index))) = table.due.peek() else { return 0 };
                 if at_ns > now_ns {
                     return at_ns;
                 }
                 table.due.pop();
-                if table.noted[at] != at_ns {
+                if table.scheduled_ns[index] != at_ns {
                     continue;
                 }
-                table.noted[at] = u64::MAX;
-                let effects = table.links[at].depart(now_ns);
-                let arrives_ns = table.links[at].next_arrival_ns(End::Receiver);
-                let arrived = table.links[at].arrive(now_ns, End::Receiver);
+                table.scheduled_ns[index] = u64::MAX;
+                let effects = table.links[index].depart(now_ns);
+                let arrives_ns = table.links[index].next_arrival_ns(LinkEnd::Receiver);
+                let arrived = table.links[index].take_arrived(now_ns, LinkEnd::Receiver);
                 if arrived.is_some() {
-                    let late_ns = now_ns.saturating_sub(arrives_ns.unwrap_or(now_ns));
-                    table.late_ns.push(u32::try_from(late_ns).unwrap_or(u32::MAX));
+                    let lag_ns = now_ns.saturating_sub(arrives_ns.unwrap_or(now_ns));
+                    table.lags_ns.push(u32::try_from(lag_ns).unwrap_or(u32::MAX));
                 }
-                table.note(at);
+                table.schedule(index);
                 (arrived, effects)
             };
             for effect in &effects {
-                let letter = effect.message().letter;
-                self.fabric.recorder().record(letter.from, letter.suffered(effect));
+                let meta = effect.message().meta;
+                self.fabric.recorder().record(meta.from, meta.effect_event(effect));
             }
             if let Some(packet) = arrived {
-                self.write(&packet);
+                self.write_packet(&packet);
             }
         }
     }
 
-    fn write(&self, packet: &Packet) {
-        let letter = &packet.letter;
-        let written = self.devices[letter.to.index() - 1].send(&packet.bytes);
-        let (host, what) = match written {
-            Ok(_) => (letter.to, letter.delivered()),
-            // The receiver's kernel has no room for it: it is lost, as on any interface.
-            Err(_) => (letter.from, letter.dropped(DropReason::Loss)),
+    fn write_packet(&self, packet: &Packet) {
+        let meta = &packet.meta;
+        let written = self.devices[meta.to.index() - 1].send(&packet.bytes);
+        let (host, event) = match written {
+            Ok(_) => (meta.to, meta.deliver_event()),
+            // The receiver's queue is full, so the packet is lost as on a real interface.
+            Err(_) => (meta.from, meta.drop_event(DropReason::Loss)),
         };
-        self.fabric.recorder().record(host, what);
+        self.fabric.recorder().record(host, event);
     }
 }
 
-impl Table {
-    /// Notes when a link next has something to do.
-    fn note(&mut self, at: usize) {
-        let link = &mut self.links[at];
-        let next = link.next_departure_ns().into_iter().chain(link.next_arrival_ns(End::Receiver)).min();
-        if let Some(at_ns) = next.filter(|at_ns| *at_ns < self.noted[at]) {
-            self.noted[at] = at_ns;
-            self.due.push(Reverse((at_ns, at)));
+impl LinkTable {
+    /// Schedules the next event of a link.
+    fn schedule(&mut self, index: usize) {
+        let link = &mut self.links[index];
+        let next = link.next_departure_ns().into_iter().chain(link.next_arrival_ns(LinkEnd::Receiver)).min();
+        if let Some(at_ns) = next.filter(|at_ns| *at_ns < self.scheduled_ns[index]) {
+            self.scheduled_ns[index] = at_ns;
+            self.due.push(Reverse((at_ns, index)));
         }
     }
 }
 
-/// Sender, receiver and kind of an IPv4 packet; `None` for any other.
-fn header(bytes: &[u8]) -> Option<(HostId, HostId, MessageKind)> {
+/// Returns the sender, receiver and kind of an IPv4 packet between two hosts, or `None` for any other packet.
+fn parse_header(bytes: &[u8]) -> Option<(HostId, HostId, MessageKind)> {
     let header: &[u8; 20] = bytes.first_chunk().filter(|header: &&[u8; 20]| header[0] >> 4 == 4)?;
-    let address = |at: usize| Ipv4Addr::new(header[at], header[at + 1], header[at + 2], header[at + 3]);
+    let address =
+        |offset: usize| Ipv4Addr::new(header[offset], header[offset + 1], header[offset + 2], header[offset + 3]);
     let [source, target] = [address(12), address(16)];
-    let is_ours = |address: Ipv4Addr| address.octets()[..2] == [10, 0];
-    let kind = if header[9] == TCP { MessageKind::Segment } else { MessageKind::Other };
-    (is_ours(source) && is_ours(target)).then(|| (host_at(source), host_at(target), kind))
+    let is_host = |address: Ipv4Addr| address.octets()[..2] == [10, 0];
+    let kind = if header[9] == PROTOCOL_TCP { MessageKind::Segment } else { MessageKind::Other };
+    (is_host(source) && is_host(target)).then(|| (host_at_address(source), host_at_address(target), kind))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::host::address::address;
+    use schism::host::address::host_address;
 
     fn packet(from: Ipv4Addr, to: Ipv4Addr, protocol: u8) -> Vec<u8> {
         let mut bytes = vec![0; 28];
@@ -289,21 +298,21 @@ mod tests {
     }
 
     #[test]
-    fn a_header_names_the_two_hosts() {
-        let [a, b] = [HostId(3), HostId(300)].map(address);
-        assert_eq!(header(&packet(a, b, TCP)), Some((HostId(3), HostId(300), MessageKind::Segment)));
-        assert_eq!(header(&packet(a, b, 17)), Some((HostId(3), HostId(300), MessageKind::Other)));
+    fn header_identifies_both_hosts() {
+        let [a, b] = [HostId(3), HostId(300)].map(host_address);
+        assert_eq!(parse_header(&packet(a, b, PROTOCOL_TCP)), Some((HostId(3), HostId(300), MessageKind::Segment)));
+        assert_eq!(parse_header(&packet(a, b, 17)), Some((HostId(3), HostId(300), MessageKind::Other)));
     }
 
     #[test]
-    fn what_is_no_packet_between_hosts_has_no_header() {
-        let [a, outside] = [address(HostId(1)), Ipv4Addr::new(224, 0, 0, 1)];
-        assert_eq!(header(&packet(a, outside, 2)), None);
-        assert_eq!(header(&packet(outside, a, 2)), None);
-        assert_eq!(header(&packet(a, a, TCP)[..19]), None);
-        assert_eq!(header(&[]), None);
-        let mut sixth = packet(a, a, TCP);
-        sixth[0] = 0x60;
-        assert_eq!(header(&sixth), None);
+    fn packets_not_between_hosts_are_rejected() {
+        let [a, outside] = [host_address(HostId(1)), Ipv4Addr::new(224, 0, 0, 1)];
+        assert_eq!(parse_header(&packet(a, outside, 2)), None);
+        assert_eq!(parse_header(&packet(outside, a, 2)), None);
+        assert_eq!(parse_header(&packet(a, a, PROTOCOL_TCP)[..19]), None);
+        assert_eq!(parse_header(&[]), None);
+        let mut ipv6 = packet(a, a, PROTOCOL_TCP);
+        ipv6[0] = 0x60;
+        assert_eq!(parse_header(&ipv6), None);
     }
 }

@@ -1,36 +1,36 @@
-//! The scenario file: sites, latencies, workload, faults, the story, and what is expected of each system.
+//! The scenario file format: sites, latencies, workload, faults, and the expected result for each system.
 //!
-//! A lesson, a shrunk counterexample and a saved regression have the same format. A scenario names generators (a
-//! nemesis, a mix of operations) *or carries the materialised result* ([`Explicit`]), which overrides them.
+//! Lessons, minimized counterexamples and regression tests share this format. A scenario either specifies generators (a
+//! nemesis, an operation mix) or contains their output ([`ExplicitRun`]), which overrides them.
 //!
-//! [`Scenario::parse`] reads and checks a file, [`Scenario::to_toml`] writes one, [`materialise`] fixes everything
-//! random about a run before it starts, and [`shrink`](mod@shrink) minimizes a scenario that fails.
+//! [`Scenario::parse`] reads and validates a file, [`Scenario::to_toml`] writes one, [`materialize`] generates the
+//! faults and operations of a run before it starts, and [`shrink`](mod@shrink) minimizes a failing scenario.
 
-pub mod bounds;
-mod compact;
-mod names;
+mod coverage;
+mod display_names;
+pub mod limits;
+mod materialize;
 mod parse;
-mod schedule;
+mod row_format;
 pub mod script;
+mod serialize;
 pub mod shrink;
-mod situation;
 pub mod suggest;
 pub mod swarm;
 mod validate;
-mod write;
 
-pub use names::Names;
-pub use parse::Document;
+pub use coverage::CoveragePoint;
+pub use display_names::DisplayNames;
+pub use materialize::{MaterializedRun, materialize};
 pub use parse::ScenarioError;
-pub use schedule::{Materialised, materialise};
-pub use schism_sim::fault::generate::Nemesis;
-pub use situation::Situation;
-pub use swarm::Swarm;
+pub use parse::TomlDocument;
+pub use schism_sim::fault::nemesis::Nemesis;
+pub use swarm::SwarmConfig;
 
-use schism_check::history::transaction::Consistency;
-use schism_sim::fault::chaos::MessageFault;
-use schism_sim::fault::model::{Chaos, Fault};
-use schism_sim::fault::topology::{SiteShape, Topology};
+use schism_check::history::transaction::ConsistencyLevel;
+use schism_sim::fault::message_chaos::MessageFault;
+use schism_sim::fault::model::{Fault, MessageChaos};
+use schism_sim::fault::topology::{SiteSpec, Topology};
 use schism_sim::sim::Simulator;
 use schism_trace::HostId;
 use schism_trace::digest::Digest;
@@ -41,78 +41,78 @@ use std::collections::BTreeMap;
 /// The version of the file format that this build reads and writes.
 pub const VERSION: u32 = 1;
 
-/// Everything that determines a run, except the system and the seed.
+/// The definition of a run, excluding the system under test and the seed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The file format's version, [`VERSION`].
+    /// The file format version. Must be [`VERSION`].
     pub version: u32,
-    /// The name on the command line: lower case, digits and hyphens.
+    /// The name used on the command line. May contain lower-case letters, digits and hyphens.
     pub name: String,
-    /// One line.
+    /// A one-line title.
     pub title: String,
-    /// The story in prose: what happens, what to watch for.
+    /// A description of the events in the scenario and the behaviour to look for.
     #[serde(default)]
-    pub story: String,
-    /// The simulator, if the file names one. See [`Scenario::simulator`].
+    pub description: String,
+    /// The simulator, if the file specifies one. See [`Scenario::simulator`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sim: Option<Simulator>,
-    /// The data centres, in order; nodes are numbered `n1`, `n2`, ... across them.
+    /// The data centres. Nodes are numbered `n1`, `n2`, ... across all sites, in order.
     pub sites: Vec<Site>,
     /// One-way latencies.
     #[serde(default)]
     pub latency: Latency,
-    /// The clock of the run and of the protocols.
+    /// The run duration and the protocol timeouts.
     #[serde(default)]
     pub timing: Timing,
-    /// What clients do.
+    /// The client workload.
     #[serde(default)]
     pub workload: Workload,
-    /// How pictures call clients and keys.
-    #[serde(default, skip_serializing_if = "Names::is_empty")]
-    pub names: Names,
-    /// What happens to single messages throughout the run.
+    /// Display names for clients and keys.
+    #[serde(default, skip_serializing_if = "DisplayNames::is_empty")]
+    pub names: DisplayNames,
+    /// Per-message faults that apply throughout the run.
     #[serde(default)]
-    pub messages: Chaos,
-    /// Faults written by hand; materialised as they are.
+    pub messages: MessageChaos,
+    /// Manually specified faults, which are copied to the schedule unchanged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
-    /// A generator of further faults.
+    /// A generator of additional faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nemesis: Option<Nemesis>,
-    /// What each seed draws for itself: the shape of the cluster, and which kinds of fault the nemesis has and how strong.
+    /// Parameters that are sampled per seed: the cluster shape, and the kinds and intensity of the nemesis's faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub swarm: Option<Swarm>,
-    /// After how many entries a node takes a snapshot; absent: as the system does by itself.
+    pub swarm: Option<SwarmConfig>,
+    /// The number of log entries between snapshots. `None` uses the system's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_entries: Option<u64>,
-    /// How many entries below a snapshot a node keeps; absent: as the system does by itself.
+    /// The number of log entries that a node retains before its snapshot. `None` uses the system's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kept_entries: Option<u64>,
-    /// How many bytes, keys and values together, a node of a program may have saved at once; absent: any number.
+    pub retained_entries: Option<u64>,
+    /// The storage quota of each node of an external program, in bytes of keys and values. `None` means unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<u64>,
-    /// The situations that must occur in a run; a run that lacks one is inconclusive.
+    /// The coverage points that a run must hit. A run that misses one is inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub situations: Vec<Situation>,
-    /// The program that is run where no system is named.
+    pub coverage: Vec<CoveragePoint>,
+    /// The external program to run if no system is specified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subject: Option<SubjectProgram>,
-    /// What is expected of each system, by its name.
+    pub subject: Option<NodeProgram>,
+    /// The expected result for each system, keyed by system name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub expect: BTreeMap<String, Expectation>,
-    /// The materialised form, if this file carries one.
+    /// The materialized run, if the file contains one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub explicit: Option<Explicit>,
+    pub explicit: Option<ExplicitRun>,
 }
 
-/// A program whose processes are the nodes: `docs/NODES.md`.
+/// An external program whose processes are the nodes. See `docs/NODES.md`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SubjectProgram {
-    /// Its command line.
+pub struct NodeProgram {
+    /// The command line that starts a node.
     pub nodes: String,
-    /// What the nodes are asked: the name of one of the workloads in `docs/NODES.md`.
+    /// The workload that the nodes serve. See `docs/NODES.md` for the valid names.
     #[serde(default = "lin_kv")]
     pub service: String,
 }
@@ -121,18 +121,19 @@ fn lin_kv() -> String {
     "lin-kv".to_owned()
 }
 
-/// A data centre.
+/// The site name, which faults can use as a target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Site {
-    /// Its name, used as a fault target.
+    /// The number of nodes.
     pub name: String,
-    /// How many nodes it holds.
+    /// The number of clients. They share one client host, which is omitted if this is 0.
     pub nodes: u16,
-    /// How many clients live there; all share one client host. 0: no client host.
+    /// Whether this is a witness site, which votes but is not the home of any key. In dual-primary, it owns no keys.
     #[serde(default)]
     pub clients: u16,
-    /// A witness site votes and is no key's home: in dual-primary it holds no keys of its own.
+    /// Whether this is a standby site, which is not the home of any key but takes over when it loses contact with the
+    /// other sites. With a standby, dual-primary has a single primary until a partition occurs.
     #[serde(default)]
     pub witness: bool,
     /// A standby site is no key's home either, but takes over when it hears nothing of the others: dual-primary then has one
@@ -145,24 +146,24 @@ pub struct Site {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Latency {
-    /// Within a site.
+    /// The latency within a site.
     pub local_ms: u64,
-    /// Between sites, unless `between` gives the pair.
+    /// The latency between sites that have no entry in `between`.
     pub wan_ms: u64,
-    /// Between particular sites.
+    /// Overrides for specific pairs of sites.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub between: Vec<Between>,
+    pub between: Vec<SitePairLatency>,
 }
 
-/// The one-way latency between two sites, both ways alike.
+/// The one-way latency between two sites, which is the same in both directions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Between {
-    /// One site.
+pub struct SitePairLatency {
+    /// The name of the first site.
     pub a: String,
-    /// The other site.
+    /// The name of the second site.
     pub b: String,
-    /// Milliseconds.
+    /// The latency in milliseconds.
     pub ms: u64,
 }
 
@@ -170,35 +171,36 @@ pub struct Between {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Timing {
-    /// The longest tick: on turmoil, and for a user's service, hosts run in turn for one tick each, and faults are applied between
-    /// ticks. The `fast` simulator has no ticks.
+    /// The maximum tick length. On turmoil, and for a user's service, hosts take turns running for one tick each, and
+    /// faults are applied between ticks. The `fast` simulator has no ticks.
     pub tick_ms: u64,
-    /// How long clients and faults go on. A quiet period for liveness and the final reads follows.
+    /// The duration of the workload and faults. It is followed by a fault-free period for the liveness check and the
+    /// final reads.
     pub duration_ms: u64,
-    /// Interval of heartbeats.
+    /// The heartbeat interval.
     pub heartbeat_ms: u64,
-    /// Shortest election time-out.
+    /// The minimum election timeout.
     pub election_min_ms: u64,
-    /// Longest election time-out; also dual-primary's `takeover_after` unless that is given.
+    /// The maximum election timeout. Also the default for `takeover_after_ms`.
     pub election_max_ms: u64,
-    /// Silence after which a dual-primary site takes over the other's keys.
+    /// The time without contact after which a dual-primary site takes over the other site's keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub takeover_after_ms: Option<u64>,
-    /// How long a client waits for one attempt.
+    /// The client timeout for a single attempt.
     pub attempt_timeout_ms: u64,
-    /// How long a client tries one operation in all.
+    /// The client timeout for an operation, including retries.
     pub operation_timeout_ms: u64,
 }
 
-/// What clients do: an open-loop script generated from the seed.
+/// The parameters of the client workload, an open-loop script generated from the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Workload {
-    /// How many operations, spread over the run's duration.
+    /// The number of operations, which are spread evenly over the run.
     pub operations: u32,
-    /// When the first one is planned.
+    /// The scheduled time of the first operation.
     pub start_ms: u64,
-    /// How many keys; every client uses all of them.
+    /// The number of keys. Every client uses all keys.
     pub keys: u32,
     /// Relative weight of gets.
     pub get: u32,
@@ -206,41 +208,44 @@ pub struct Workload {
     pub put: u32,
     /// Relative weight of deletes.
     pub delete: u32,
-    /// Relative weight of cas.
+    /// Relative weight of compare-and-set operations.
     pub cas: u32,
-    /// Whether a client on each node's own machine reads there while the node is primary: no cut hides that node from it. For
-    /// systems that replicate a log.
+    /// Whether each node has a co-located client that reads from it while it is the leader. Partitions do not separate
+    /// this client from its node. Applies only to systems that replicate a log.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub reads_at_primaries: bool,
-    /// What a service of transactions is held to; no other service is.
-    #[serde(skip_serializing_if = "is_usual")]
-    pub consistency: Consistency,
-    /// A sale: each key is a seat that can be sold once, one after the other, and at each site somebody wants it. Only `keys` and
-    /// `start_ms` count then. Clients learn of an operation when it is due and not before, as if customers came to a
-    /// counter. So people may be the customers, and the repetition of such a run is the same to the bit.
+    pub reads_at_leaders: bool,
+    /// The consistency model to check for a transactional service. Ignored for other services.
+    #[serde(skip_serializing_if = "is_default_consistency")]
+    pub consistency: ConsistencyLevel,
+    /// Whether to run the ticket sale workload. Each key is a seat that can be sold once. Seats go on sale one at a
+    /// time, and a client at each site tries to buy each seat. Only `keys` and `start_ms` apply.
+    ///
+    /// Clients do not receive an operation until it is due. This allows people to act as the customers while keeping
+    /// the run exactly replayable.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub sale: bool,
 }
 
-fn is_usual(consistency: &Consistency) -> bool {
-    *consistency == Consistency::default()
+fn is_default_consistency(consistency: &ConsistencyLevel) -> bool {
+    *consistency == ConsistencyLevel::default()
 }
 
-/// What a scenario expects of a system.
+/// The expected result of running a scenario on a particular system.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expectation {
-    /// Whether safety holds.
-    pub safety: Safety,
-    /// Whether liveness after the last fault is required; absent: required wherever a quorum keeps its disks.
+    /// The expected safety verdict.
+    pub safety: ExpectedSafety,
+    /// Whether liveness is required after the last fault. If `None`, it is required whenever a quorum retains its
+    /// disks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live: Option<bool>,
-    /// Whether it serves nobody while faults leave a majority connected, in every run.
+    /// Whether the system is expected, in every run, to be unavailable while a majority remains connected.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strands_majority: bool,
-    /// One sentence for the class: what this system does here and why.
+    /// A one-sentence explanation of the system's behaviour, for students.
     pub because: String,
-    /// Bounds on the share of the operations offered per site that are served in time while faults are active.
+    /// Per-site bounds on the fraction of operations that complete in time while faults are active.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub availability: Vec<AvailabilityBound>,
     /// Known limitations, which a sweep reports without failing.
@@ -248,25 +253,26 @@ pub struct Expectation {
     pub tolerate: Option<Tolerance>,
 }
 
-/// The share of a sweep's seeds, in percent and rounded up to whole seeds, that may end in a known limitation. Safety and liveness
-/// violations cannot be tolerated.
+/// The percentage of a sweep's seeds that may hit a known limitation, rounded up to a whole number of seeds.
+///
+/// Safety and liveness violations cannot be tolerated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tolerance {
-    /// Seeds in which the system is unavailable despite a connected majority.
+    /// The percentage of seeds in which the system may be unavailable despite a connected majority.
     #[serde(default)]
     pub unavailable_percent: u64,
-    /// Inconclusive seeds.
+    /// The percentage of seeds that may be inconclusive.
     #[serde(default)]
     pub inconclusive_percent: u64,
     /// The reason, which the sweep prints.
     pub because: String,
 }
 
-/// Whether a scenario expects a system to stay safe.
+/// The safety verdict that a scenario expects of a system.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Safety {
+pub enum ExpectedSafety {
     /// No violation in any run.
     #[default]
     Holds,
@@ -274,71 +280,72 @@ pub enum Safety {
     SplitBrain,
     /// Some safety violation in every run.
     Violated,
-    /// A violation in some runs: a run with one and a run without one are both as expected.
+    /// A violation in some runs. Both outcomes count as expected.
     MayBreak,
 }
 
-/// A bound on availability, as a share from 0 to 1 of the operations offered at a site while a fault was active.
+/// Bounds on a site's availability: the fraction (0 to 1) of operations issued during a fault that complete in time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AvailabilityBound {
-    /// The site whose clients count.
+    /// The site whose clients are measured.
     pub site: String,
-    /// At least this share was served in time.
+    /// The minimum availability.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_least: Option<f64>,
-    /// At most this share was served in time.
+    /// The maximum availability.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_most: Option<f64>,
 }
 
-/// One line of a client script.
+/// An operation in a client script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptedOp {
-    /// Its id; unique, ascending with planned time.
+    /// The operation ID. IDs are unique and increase with the scheduled time.
     pub id: u32,
-    /// The client that runs it; numbered across sites.
+    /// The client that issues the operation. Clients are numbered across all sites.
     pub client: u32,
-    /// When it is due, in microseconds since the start of the run.
+    /// The scheduled time, in microseconds since the start of the run.
     pub at_us: u64,
-    /// What to do. A cas's expectation here is a placeholder unless `fixed_expectation`.
+    /// The operation. The expected value of a CAS is a placeholder unless `fixed_expectation` is set.
     pub op: Op,
-    /// Whether a cas expects exactly what `op` says instead of the last value its client saw.
+    /// Whether a CAS uses the expected value in `op` instead of the last value that its client observed.
     #[serde(default)]
     pub fixed_expectation: bool,
 }
 
 impl ScriptedOp {
-    /// A client wants a seat that is free. What it writes is the operation's id, as everywhere.
+    /// Creates an operation that buys the seat `key` if it is free. Like any write, it writes the operation ID.
     pub fn purchase(id: u32, client: u32, at_us: u64, key: Key) -> ScriptedOp {
         let op = Op::Cas { key, expected: None, new: u64::from(id) };
         ScriptedOp { id, client, at_us, op, fixed_expectation: true }
     }
 }
 
-/// The materialised form of a run: what a failing run writes, a shrinker edits and a student shares.
+/// A materialized run, with its faults and operations listed explicitly. Failing runs are saved in this form, and the
+/// shrinker operates on it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Explicit {
-    /// The seed. It still determines what is not materialised: jitter and the nodes' own randomness.
+pub struct ExplicitRun {
+    /// The seed, which determines the remaining randomness: network jitter and the nodes' random choices.
     pub seed: u64,
-    /// The system it was recorded with.
+    /// The name of the system that was recorded.
     pub system: String,
-    /// The fault schedule; replaces `faults` and `nemesis`.
+    /// The fault schedule, which overrides `faults` and `nemesis`.
     pub schedule: Vec<Fault>,
-    /// The client script; replaces `workload`.
+    /// The client script, which overrides `workload`.
     pub script: Vec<ScriptedOp>,
-    /// The message faults; replace the hashes of `messages` and of message faults. Absent: hashes.
+    /// The message faults. If `None`, they are derived by hashing, as configured by `messages` and the fault schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_faults: Option<Vec<MessageFault>>,
-    /// What the recorded run found.
-    pub verdict: Recorded,
+    /// The result of the recorded run.
+    pub verdict: RecordedVerdict,
 }
 
-/// What a recorded run found.
+/// The result of a recorded run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Recorded {
+pub struct RecordedVerdict {
     /// `pass`, `violation` or `inconclusive`.
     pub verdict: String,
     /// Names of the checks that failed.
@@ -349,29 +356,29 @@ pub struct Recorded {
 }
 
 impl Scenario {
-    /// The simulator on which it runs: the one that it names, or else turmoil. A recording that names none was made on `fast`.
+    /// Returns the simulator to run on. The default is turmoil, or `fast` for a recording.
     pub fn simulator(&self) -> Simulator {
         self.sim.unwrap_or(if self.explicit.is_some() { Simulator::Fast } else { Simulator::Turmoil })
     }
 
-    /// The same scenario on this simulator.
+    /// Sets the simulator.
     #[must_use]
     pub fn with_simulator(self, simulator: Simulator) -> Scenario {
         Scenario { sim: Some(simulator), ..self }
     }
 
-    /// The same scenario on the `fast` simulator, unless it names one: for campaigns and interactive use.
+    /// Selects the `fast` simulator unless the scenario specifies one. Intended for long sweeps and interactive use.
     #[must_use]
     pub fn prefer_fast(self) -> Scenario {
         Scenario { sim: self.sim.or(Some(Simulator::Fast)), ..self }
     }
 
-    /// The hosts of a run and their names.
+    /// Returns the hosts and sites of a run.
     ///
     /// # Panics
-    /// If there are more hosts than [`Topology::MAX_HOSTS`] allows, which no checked scenario has.
+    /// Panics if there are more than [`Topology::MAX_HOSTS`] hosts. Validation rejects such scenarios.
     pub fn topology(&self) -> Topology {
-        Topology::of(self.sites.iter().map(|site| SiteShape {
+        Topology::from_sites(self.sites.iter().map(|site| SiteSpec {
             name: site.name.clone(),
             nodes: site.nodes,
             clients: site.clients > 0,
@@ -379,7 +386,7 @@ impl Scenario {
         }))
     }
 
-    /// The one-way latency between two hosts of this scenario's topology, in nanoseconds.
+    /// Returns the one-way latency between two hosts, in nanoseconds.
     pub fn one_way_ns(&self, topology: &Topology, a: HostId, b: HostId) -> u64 {
         let name = |host| topology.site_of(host).map(|index| topology.sites[index].name.as_str());
         1_000_000
@@ -389,12 +396,13 @@ impl Scenario {
             }
     }
 
-    /// Silence after which a dual-primary site takes over the other's keys, in milliseconds.
+    /// Returns the time without contact after which a dual-primary site takes over the other site's keys, in
+    /// milliseconds.
     pub fn takeover_ms(&self) -> u64 {
         self.timing.takeover_after_ms.unwrap_or(self.timing.election_max_ms)
     }
 
-    /// For each client, in order of their numbers, the index of its site.
+    /// Returns the site index of each client, ordered by client number.
     pub fn client_sites(&self) -> Vec<usize> {
         let sites = self.sites.iter().enumerate();
         sites.flat_map(|(index, site)| std::iter::repeat_n(index, usize::from(site.clients))).collect()
@@ -402,12 +410,14 @@ impl Scenario {
 }
 
 impl Latency {
-    /// The one-way latency between two sites, in milliseconds; for one and the same site, within it.
+    /// Returns the one-way latency between two sites in milliseconds, or the local latency if `a` and `b` are the same
+    /// site.
     pub fn one_way_ms(&self, a: &str, b: &str) -> u64 {
         if a == b {
             return self.local_ms;
         }
-        let pair = |between: &&Between| (between.a == a && between.b == b) || (between.a == b && between.b == a);
+        let pair =
+            |between: &&SitePairLatency| (between.a == a && between.b == b) || (between.a == b && between.b == a);
         self.between.iter().find(pair).map_or(self.wan_ms, |between| between.ms)
     }
 }
@@ -443,8 +453,8 @@ impl Default for Workload {
             put: 3,
             delete: 0,
             cas: 3,
-            reads_at_primaries: false,
-            consistency: Consistency::default(),
+            reads_at_leaders: false,
+            consistency: ConsistencyLevel::default(),
             sale: false,
         }
     }

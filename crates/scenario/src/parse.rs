@@ -1,11 +1,11 @@
-//! Parses text into a checked scenario, or into an error that points at the line.
+//! Scenario parsing, with errors that point to the offending line.
 
-use super::bounds;
-use super::compact;
-use super::suggest::allowed;
-use super::validate::{Complaint, Step, validate};
-use super::{Explicit, Recorded, Scenario, VERSION};
-use schism_check::history::visible::{masked, visible};
+use super::limits;
+use super::row_format;
+use super::suggest::allowed_names_help;
+use super::validate::{PathSegment, ValidationError, validate};
+use super::{ExplicitRun, RecordedVerdict, Scenario, VERSION};
+use schism_check::history::escape::{escape_control_chars, mask_control_chars};
 use schism_sim::fault::model::{Fault, FaultKind};
 use serde::Deserialize;
 use std::fmt;
@@ -14,66 +14,66 @@ use std::sync::Arc;
 use toml::Spanned;
 use toml::de::{DeInteger, DeTable, DeValue};
 
-/// `file:line:column`, or the file alone where there is no text to point at.
-fn place(file: &str, line: usize, column: usize) -> String {
+/// Formats `file:line:column`, or only the file name if `line` is 0.
+fn format_location(file: &str, line: usize, column: usize) -> String {
     if line == 0 { file.to_string() } else { format!("{file}:{line}:{column}") }
 }
 
-/// A scenario file that cannot be used: where, why, and what is allowed.
+/// An error in a scenario file, with its location and help text.
 #[derive(Clone, thiserror::Error)]
-#[error("{}: {}", place(.file, *.line, *.column), .problem)]
+#[error("{}: {}", format_location(.file, *.line, *.column), .problem)]
 pub struct ScenarioError {
-    /// The file's name, or what is used in its place.
+    /// The file name, or a label for the source.
     pub file: String,
-    /// The line concerned, from 1; 0 if there is no text at all.
+    /// The 1-based line number, or 0 if the error has no location.
     pub line: usize,
-    /// The column concerned, from 1, in characters.
+    /// The 1-based column, in characters.
     pub column: usize,
-    /// What is wrong.
+    /// The error message.
     pub problem: String,
-    /// What is allowed.
+    /// Help text, such as the allowed values.
     pub help: Option<String>,
     text: Arc<str>,
-    /// How many bytes of the line are concerned; 0: the line is too long to be shown.
-    marked: usize,
+    /// The length of the marked span in bytes, or 0 if the line is too long to show.
+    marked_bytes: usize,
 }
 
-/// A longer line is not shown, only its position: the message would be unreadable.
-const SHOWN_BYTES: usize = 1_000;
+/// The maximum length of a source line quoted in an error. For longer lines, only the position is shown.
+const MAX_QUOTED_LINE_BYTES: usize = 1_000;
 
 impl ScenarioError {
     fn at(file: &str, text: &str, span: Range<usize>, problem: String, help: Option<String>) -> ScenarioError {
         let start = span.start.min(text.len());
         let before = &text[..start];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
-        // One line is enough to point at: a whole table would hide the message.
+        // Mark only the first line of the span. Quoting a whole table would obscure the message.
         let line_end = text[start..].find('\n').map_or(text.len(), |newline| start + newline);
         let length = span.end.min(line_end).saturating_sub(start).max(1);
         ScenarioError {
-            file: visible(file).into_owned(),
+            file: escape_control_chars(file).into_owned(),
             line: before.matches('\n').count() + 1,
             column: text[line_start..start].chars().count() + 1,
-            problem: visible(&problem).into_owned(),
-            help: help.map(|help| visible(&help).into_owned()),
-            text: masked(text).into(),
-            marked: if line_end - line_start <= SHOWN_BYTES { length } else { 0 },
+            problem: escape_control_chars(&problem).into_owned(),
+            help: help.map(|help| escape_control_chars(&help).into_owned()),
+            text: mask_control_chars(text).into(),
+            marked_bytes: if line_end - line_start <= MAX_QUOTED_LINE_BYTES { length } else { 0 },
         }
     }
 
-    /// An error about a file as a whole: it cannot be found or read.
-    pub fn without_text(file: &str, problem: String, help: String) -> ScenarioError {
-        let (file, problem) = (visible(file).into_owned(), visible(&problem).into_owned());
-        ScenarioError { file, line: 0, column: 0, problem, help: Some(help), text: "".into(), marked: 0 }
+    /// Creates an error without a source location, for example for a file that cannot be read.
+    pub fn without_location(file: &str, problem: String, help: String) -> ScenarioError {
+        let (file, problem) = (escape_control_chars(file).into_owned(), escape_control_chars(&problem).into_owned());
+        ScenarioError { file, line: 0, column: 0, problem, help: Some(help), text: "".into(), marked_bytes: 0 }
     }
 
-    /// The error as plain text: the message, the line with a marker below it, and what is allowed.
-    pub fn plain(&self) -> String {
+    /// Formats the error as plain text: the message, the source line with a marker, and the help text.
+    pub fn to_plain_text(&self) -> String {
         let mut text = self.to_string();
         let line = self.line.checked_sub(1).and_then(|line| self.text.lines().nth(line));
-        if let Some(line) = line.filter(|_| self.marked > 0) {
+        if let Some(line) = line.filter(|_| self.marked_bytes > 0) {
             let width = self.line.to_string().len();
             let gap = " ".repeat(self.column - 1);
-            let marker = "^".repeat(self.marked.min(line.chars().count().saturating_sub(self.column - 1)).max(1));
+            let marker = "^".repeat(self.marked_bytes.min(line.chars().count().saturating_sub(self.column - 1)).max(1));
             text += &format!("\n{} | {line}\n{:width$} | {gap}{marker}", self.line, "");
         }
         if let Some(help) = &self.help {
@@ -84,59 +84,59 @@ impl ScenarioError {
 }
 
 impl fmt::Debug for ScenarioError {
-    /// The plain text: what `unwrap` shows in a test.
+    /// Uses the plain-text format so that `unwrap` prints a readable error.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.plain())
+        f.write_str(&self.to_plain_text())
     }
 }
 
 impl Scenario {
-    /// Reads a scenario from TOML and checks it. `file` names the text in errors.
+    /// Parses and validates a scenario. `file` is the name used in error messages.
     ///
     /// # Errors
-    /// If it is no TOML, has another version, or makes no sense.
+    /// Returns an error if `text` is not valid TOML, has an unsupported version, or fails validation.
     pub fn parse(file: &str, text: &str) -> Result<Scenario, ScenarioError> {
-        Scenario::parse_for(file, text, None)
+        Scenario::parse_for_systems(file, text, None)
     }
 
-    /// As [`Scenario::parse`]; but expectations and recordings may name only these systems.
+    /// Like [`Scenario::parse`], but restricts the systems that expectations and recordings may name to `systems`.
     ///
     /// # Errors
-    /// As [`Scenario::parse`], and if another system is named.
-    pub fn parse_for(file: &str, text: &str, systems: Option<&[&str]>) -> Result<Scenario, ScenarioError> {
-        let document = Document { file, text };
-        document.bounded()?;
-        let root = DeTable::parse(text).map_err(|error| document.serde(&error, None, 0..0))?;
+    /// Returns an error if [`Scenario::parse`] would, or if the scenario names a system that is not in `systems`.
+    pub fn parse_for_systems(file: &str, text: &str, systems: Option<&[&str]>) -> Result<Scenario, ScenarioError> {
+        let document = TomlDocument { file, text };
+        document.check_size()?;
+        let root = DeTable::parse(text).map_err(|error| document.convert_serde_error(&error, None, 0..0))?;
         let span = root.span();
         let root = root.into_inner();
-        document.version(&root)?;
-        let scenario = document.scenario(&root, span)?;
-        validate(&scenario, systems).map_err(|complaint| document.complaint(&root, complaint))?;
+        document.check_version(&root)?;
+        let scenario = document.parse_scenario(&root, span)?;
+        validate(&scenario, systems).map_err(|complaint| document.convert_validation_error(&root, complaint))?;
         Ok(scenario)
     }
 }
 
 impl Scenario {
-    /// Checks a scenario that was made or changed in memory, as [`Scenario::parse`] checks a file.
+    /// Validates a scenario that was created or modified in memory.
     ///
     /// # Errors
-    /// If it makes no sense. The error names the field, since there is no line.
-    pub fn check(&self) -> Result<(), ScenarioError> {
-        validate(self, None).map_err(|complaint| {
-            let field: Vec<String> = complaint.path.iter().map(Step::to_string).collect();
-            let problem = format!("`{}`: {}", field.join("."), complaint.problem);
-            ScenarioError::without_text(&self.name, problem, complaint.help)
+    /// Returns an error that names the invalid field if validation fails.
+    pub fn validate(&self) -> Result<(), ScenarioError> {
+        validate(self, None).map_err(|error| {
+            let field: Vec<String> = error.path.iter().map(PathSegment::to_string).collect();
+            let problem = format!("`{}`: {}", field.join("."), error.problem);
+            ScenarioError::without_location(&self.name, problem, error.help)
         })
     }
 }
 
-/// The part of [`Explicit`] that serde reads directly.
+/// The fields of [`ExplicitRun`] that serde deserializes directly.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ExplicitHead {
     system: String,
-    verdict: Recorded,
-    // Read separately; listed here so that errors name them.
+    verdict: RecordedVerdict,
+    // Parsed separately. Listed here so that "unknown field" errors suggest them.
     #[serde(default, rename = "seed")]
     _seed: (),
     #[serde(default, rename = "schedule")]
@@ -147,81 +147,91 @@ struct ExplicitHead {
     _message_faults: (),
 }
 
-/// The file being read: a scenario, or another of our formats with the same kind of errors.
+/// A TOML source file, used to create errors with locations. Also used for formats other than scenarios.
 #[derive(Clone, Copy)]
-pub struct Document<'a> {
-    /// Its name.
+pub struct TomlDocument<'a> {
+    /// The file name.
     pub file: &'a str,
-    /// Its text.
+    /// The file contents.
     pub text: &'a str,
 }
 
-impl Document<'_> {
-    /// An error about a place in it.
+impl TomlDocument<'_> {
+    /// Creates an error that points to the byte range `span`.
     pub fn error(&self, span: Range<usize>, problem: impl Into<String>, help: impl Into<String>) -> ScenarioError {
         ScenarioError::at(self.file, self.text, span, problem.into(), Some(help.into()))
     }
 
-    /// Checks that it is not too big to be read.
-    pub fn bounded(&self) -> Result<(), ScenarioError> {
-        let values = bounds::values(self.text);
-        if self.text.len() as u64 <= bounds::FILE_BYTES && values <= bounds::VALUES {
+    /// Checks that the document is within the size limits.
+    ///
+    /// # Errors
+    /// Returns an error if the document has too many bytes or values.
+    pub fn check_size(&self) -> Result<(), ScenarioError> {
+        let values = limits::estimate_value_count(self.text);
+        if self.text.len() as u64 <= limits::MAX_FILE_BYTES && values <= limits::MAX_TOML_VALUES {
             return Ok(());
         }
-        let problem = format!("{} bytes with {values} values are too much", self.text.len());
-        let help = format!("allowed: {} bytes, {} values", bounds::FILE_BYTES, bounds::VALUES);
-        Err(ScenarioError::without_text(self.file, problem, help))
+        let problem = format!("file is too large: {} bytes, {values} values", self.text.len());
+        let help = format!("allowed: {} bytes, {} values", limits::MAX_FILE_BYTES, limits::MAX_TOML_VALUES);
+        Err(ScenarioError::without_location(self.file, problem, help))
     }
 
-    /// Checks that the file has the version that this build reads.
-    pub fn version(&self, root: &DeTable) -> Result<(), ScenarioError> {
-        let help = format!("this build reads version {VERSION}; write `version = {VERSION}`, or use a newer schism");
+    /// Checks the `check_version` field.
+    ///
+    /// # Errors
+    /// Returns an error if the field is missing or is not [`VERSION`].
+    pub fn check_version(&self, root: &DeTable) -> Result<(), ScenarioError> {
+        let help = format!("this build supports version {VERSION}; write `version = {VERSION}`, or upgrade schism");
         let Some(version) = root.get("version") else {
-            return Err(self.error(0..0, "the field `version` is missing", help));
+            return Err(self.error(0..0, "missing field `version`", help));
         };
         let number = version.get_ref().as_integer().and_then(|number| number.as_str().parse::<u64>().ok());
         match number {
             Some(number) if number == u64::from(VERSION) => Ok(()),
-            Some(number) => Err(self.error(version.span(), format!("version {number} of the format is unknown"), help)),
-            None => Err(self.error(version.span(), "the version is no number", help)),
+            Some(number) => Err(self.error(version.span(), format!("unsupported format version {number}"), help)),
+            None => Err(self.error(version.span(), "expected the version to be an integer", help)),
         }
     }
 
-    fn scenario(&self, root: &DeTable, span: Range<usize>) -> Result<Scenario, ScenarioError> {
-        // Faults are read one by one: a flattened, tagged enum loses the positions of its fields. What a museum says about a
-        // recorded run is no part of the run.
-        let apart = ["explicit", "faults", "exhibit"];
+    fn parse_scenario(&self, root: &DeTable, span: Range<usize>) -> Result<Scenario, ScenarioError> {
+        // Parse faults one at a time, because a flattened, tagged enum loses the spans of its fields. The metadata of
+        // an upstream bug reproduction does not affect the run.
+        let parsed_separately = ["explicit", "faults", "upstream"];
         let mut rest = DeTable::new();
-        for (key, value) in root.iter().filter(|(key, _)| !apart.contains(&key.get_ref().as_ref())) {
+        for (key, value) in root.iter().filter(|(key, _)| !parsed_separately.contains(&key.get_ref().as_ref())) {
             rest.insert(key.clone(), value.clone());
         }
         let mut scenario = Scenario::deserialize(toml::de::Deserializer::from(Spanned::new(span.clone(), rest)))
-            .map_err(|error| self.serde(&error, Some(root), span))?;
+            .map_err(|error| self.convert_serde_error(&error, Some(root), span))?;
         if let Some(faults) = root.get("faults") {
-            scenario.faults = self.faults(faults)?;
+            scenario.faults = self.parse_faults(faults)?;
         }
         if let Some(explicit) = root.get("explicit") {
-            scenario.explicit = Some(self.explicit(explicit, &scenario)?);
+            scenario.explicit = Some(self.parse_explicit(explicit, &scenario)?);
         }
         Ok(scenario)
     }
 
-    fn faults(&self, value: &Spanned<DeValue>) -> Result<Vec<Fault>, ScenarioError> {
+    fn parse_faults(&self, value: &Spanned<DeValue>) -> Result<Vec<Fault>, ScenarioError> {
         let Some(faults) = value.get_ref().as_array() else {
-            return Err(self.error(value.span(), "faults are a list", "write each as `[[faults]]`"));
+            return Err(self.error(value.span(), "expected a list of faults", "write each fault as `[[faults]]`"));
         };
-        faults.iter().map(|fault| self.value(fault)).collect()
+        faults.iter().map(|fault| self.deserialize(fault)).collect()
     }
 
-    /// Reads one value of it.
-    pub fn value<T: for<'de> Deserialize<'de>>(&self, value: &Spanned<DeValue>) -> Result<T, ScenarioError> {
+    /// Deserializes a value from the document.
+    ///
+    /// # Errors
+    /// Returns an error that points to the value if it is not a valid `T`.
+    pub fn deserialize<T: for<'de> Deserialize<'de>>(&self, value: &Spanned<DeValue>) -> Result<T, ScenarioError> {
         let deserializer = toml::de::ValueDeserializer::from(value.clone());
-        T::deserialize(deserializer).map_err(|error| self.serde(&error, value.get_ref().as_table(), value.span()))
+        T::deserialize(deserializer)
+            .map_err(|error| self.convert_serde_error(&error, value.get_ref().as_table(), value.span()))
     }
 
-    fn explicit(&self, value: &Spanned<DeValue>, scenario: &Scenario) -> Result<Explicit, ScenarioError> {
+    fn parse_explicit(&self, value: &Spanned<DeValue>, scenario: &Scenario) -> Result<ExplicitRun, ScenarioError> {
         let Some(table) = value.get_ref().as_table() else {
-            return Err(self.error(value.span(), "it is no table", "write `[explicit]`"));
+            return Err(self.error(value.span(), "expected a table", "write `[explicit]`"));
         };
         let mut rest = DeTable::new();
         for (key, value) in table
@@ -230,37 +240,38 @@ impl Document<'_> {
         {
             rest.insert(key.clone(), value.clone());
         }
-        let head: ExplicitHead = self.value(&Spanned::new(value.span(), DeValue::Table(rest)))?;
-        let row_error = |row: &Spanned<DeValue>, (problem, help): compact::Wrong| self.error(row.span(), problem, help);
+        let head: ExplicitHead = self.deserialize(&Spanned::new(value.span(), DeValue::Table(rest)))?;
+        let row_error =
+            |row: &Spanned<DeValue>, (problem, help): row_format::RowError| self.error(row.span(), problem, help);
         let missing = |field: &str| {
-            self.error(value.span(), format!("the field `{field}` is missing"), format!("write `{field} = [...]` here"))
+            self.error(value.span(), format!("missing field `{field}`"), format!("write `{field} = [...]` here"))
         };
-        let seed = self.seed(table.get("seed").ok_or_else(|| missing("seed"))?)?;
+        let seed = self.parse_seed(table.get("seed").ok_or_else(|| missing("seed"))?)?;
         let script = self.rows(table, "script")?.ok_or_else(|| missing("script"))?;
-        let script = script.iter().map(|row| compact::read_op(row.get_ref()).map_err(|wrong| row_error(row, wrong)));
-        // An unusable set of sites is reported by the validation that follows; message faults cannot be read without it.
-        let topology = super::validate::sites(scenario).is_ok().then(|| scenario.topology());
+        let script = script.iter().map(|row| row_format::read_op(row.get_ref()).map_err(|error| row_error(row, error)));
+        // Message faults cannot be parsed without valid sites. Validation reports invalid sites later.
+        let topology = super::validate::validate_sites(scenario).is_ok().then(|| scenario.topology());
         let message_faults = self.rows(table, "message_faults")?.zip(topology).map(|(rows, topology)| {
             let read = |row: &Spanned<DeValue>| {
-                compact::read_message_fault(row.get_ref(), &topology).map_err(|wrong| row_error(row, wrong))
+                row_format::read_message_fault(row.get_ref(), &topology).map_err(|error| row_error(row, error))
             };
             rows.iter().map(read).collect::<Result<Vec<_>, _>>()
         });
-        Ok(Explicit {
+        Ok(ExplicitRun {
             seed,
             system: head.system,
-            schedule: self.faults(table.get("schedule").ok_or_else(|| missing("schedule"))?)?,
+            schedule: self.parse_faults(table.get("schedule").ok_or_else(|| missing("schedule"))?)?,
             script: script.collect::<Result<_, _>>()?,
             message_faults: message_faults.transpose()?,
             verdict: head.verdict,
         })
     }
 
-    /// TOML's integers end at 2^63 - 1, seeds do not: larger ones are in quotes.
-    fn seed(&self, value: &Spanned<DeValue>) -> Result<u64, ScenarioError> {
+    /// Parses a seed. Seeds above 2^63 - 1, the largest TOML integer, are written as strings.
+    fn parse_seed(&self, value: &Spanned<DeValue>) -> Result<u64, ScenarioError> {
         let digits = value.get_ref().as_integer().map(DeInteger::as_str).or(value.get_ref().as_str());
         digits.and_then(|digits| digits.parse().ok()).ok_or_else(|| {
-            self.error(value.span(), "the seed is no number", "allowed: 0 to 18446744073709551615, in quotes or not")
+            self.error(value.span(), "invalid seed", "allowed: 0 to 18446744073709551615, quoted or unquoted")
         })
     }
 
@@ -272,70 +283,81 @@ impl Document<'_> {
         let Some(value) = table.get(field) else { return Ok(None) };
         match value.get_ref().as_array() {
             Some(rows) => Ok(Some(&rows[..])),
-            None => Err(self.error(value.span(), format!("`{field}` is a list of rows"), compact::ROWS)),
+            None => Err(self.error(
+                value.span(),
+                format!("expected `{field}` to be a list of rows"),
+                row_format::ROW_FORMAT_HELP,
+            )),
         }
     }
 
-    /// Turns serde's message into one that says what is allowed, and finds the line if serde lost it.
-    pub fn serde(&self, error: &toml::de::Error, table: Option<&DeTable>, around: Range<usize>) -> ScenarioError {
+    /// Converts a serde error into one that lists the allowed values, recovering the location if serde lost it.
+    pub fn convert_serde_error(
+        &self,
+        error: &toml::de::Error,
+        table: Option<&DeTable>,
+        fallback_span: Range<usize>,
+    ) -> ScenarioError {
         let message = error.message();
-        let mut span = error.span().unwrap_or(around);
-        let mut ticked = message.split('`').skip(1).step_by(2);
+        let mut span = error.span().unwrap_or(fallback_span);
+        let mut quoted = message.split('`').skip(1).step_by(2);
         let (problem, help) = if let Some(rest) = message.strip_prefix("unknown field ") {
-            let field = ticked.next().unwrap_or(rest);
-            let mut names: Vec<&str> = ticked.collect();
+            let field = quoted.next().unwrap_or(rest);
+            let mut names: Vec<&str> = quoted.collect();
             if let Some(table) = table {
                 if table.contains_key("fault") {
-                    // The fields that every fault has are read before the kind's own.
+                    // The fields common to all faults are consumed before the kind-specific ones, so serde does not
+                    // list them.
                     names.splice(0..0, ["at_ms", "for_ms", "when", "fault"]);
                 }
-                // A header's span is its line only, and a fault's fields follow it.
+                // The span of a table header covers only the header line, not the fault's fields.
                 let anywhere = 0..self.text.len();
                 let key = find_key(table, field, &span).or_else(|| find_key(table, field, &anywhere));
                 span = key.unwrap_or(span);
             }
-            (format!("unknown field `{field}`"), allowed(field, names))
+            (format!("unknown field `{field}`"), allowed_names_help(field, names))
         } else if let Some(rest) = message.strip_prefix("unknown variant ") {
-            let name = ticked.next().unwrap_or(rest);
-            let names: Vec<&str> = ticked.collect();
+            let name = quoted.next().unwrap_or(rest);
+            let names: Vec<&str> = quoted.collect();
             let tag = table.and_then(|table| table.get("fault"));
             match tag.filter(|_| names.contains(&FaultKind::NAMES[0])) {
                 Some(tag) => {
                     span = tag.span();
-                    (format!("unknown fault `{name}`"), allowed(name, names))
+                    (format!("unknown fault `{name}`"), allowed_names_help(name, names))
                 }
-                None => (format!("unknown name `{name}`"), allowed(name, names)),
+                None => (format!("unknown name `{name}`"), allowed_names_help(name, names)),
             }
         } else if let Some(rest) = message.strip_prefix("missing field ") {
-            let field = ticked.next().unwrap_or(rest);
-            (format!("the field `{field}` is missing"), format!("write `{field} = ...` here"))
+            let field = quoted.next().unwrap_or(rest);
+            (format!("missing field `{field}`"), format!("write `{field} = ...` here"))
         } else {
-            (message.to_string(), "see the scenarios that `schism list` names for the format".to_string())
+            (message.to_string(), "for examples of the format, see the scenarios shown by `schism list`".to_string())
         };
         self.error(span, problem, help)
     }
 
-    fn complaint(&self, root: &DeTable, complaint: Complaint) -> ScenarioError {
-        self.error(locate(root, &complaint.path), complaint.problem, complaint.help)
+    fn convert_validation_error(&self, root: &DeTable, error: ValidationError) -> ScenarioError {
+        self.error(locate(root, &error.path), error.problem, error.help)
     }
 }
 
-/// Where a path leads in a file. If it ends early (a default was wrong), the last part that exists.
-fn locate(root: &DeTable, path: &[Step]) -> Range<usize> {
+/// Returns the span of the value at `path`. If the value is absent (an invalid default), returns the span of its
+/// closest ancestor.
+fn locate(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
     let mut span = 0..0;
     let mut table = Some(root);
     let mut array = None;
     for step in path {
         let next = match step {
-            Step::Field(name) => table.and_then(|table| table.get_key_value(*name)).map(|(key, value)| {
+            PathSegment::Field(name) => table.and_then(|table| table.get_key_value(*name)).map(|(key, value)| {
                 // Point at the value of a scalar, but at the name of a table.
                 let scalar = value.get_ref().as_table().is_none() && value.get_ref().as_array().is_none();
                 (if scalar { value.span() } else { key.span() }, value)
             }),
-            Step::Key(name) => {
+            PathSegment::Key(name) => {
                 table.and_then(|table| table.get_key_value(name.as_str())).map(|(key, value)| (key.span(), value))
             }
-            Step::Index(index) => {
+            PathSegment::Index(index) => {
                 array.and_then(|array: &toml::de::DeArray| array.get(*index)).map(|value| (value.span(), value))
             }
         };
@@ -347,7 +369,7 @@ fn locate(root: &DeTable, path: &[Step]) -> Range<usize> {
     span
 }
 
-/// The position of a key called `name` within `span`, at any depth.
+/// Returns the span of a key called `name` within `span`, at any depth.
 fn find_key(table: &DeTable, name: &str, span: &Range<usize>) -> Option<Range<usize>> {
     fn within(value: &DeValue, name: &str, span: &Range<usize>) -> Option<Range<usize>> {
         match value {

@@ -7,16 +7,19 @@ use schism_trace::kv::{Key, Op};
 use schism_trace::rng;
 use std::collections::BTreeMap;
 
-/// The open-loop script of some clients until `until_ms`; `client_sites` has the site of each.
+/// Generates an open-loop client script that ends at `until_ms`. `client_sites` holds the site index of each client.
 ///
-/// Planned times are spread evenly, each jittered within its slot. The clients take turns, in a new order every round.
-/// Each client goes through a shuffled deck of all keys, again and again. The value that an operation writes is its id,
-/// so values are unique in the run and never 0.
+/// Operations are spread evenly, with jitter within each time slot. Clients take turns, in a new random order each
+/// round. Each client cycles through random permutations of all keys. Each write uses its operation ID as the value, so
+/// values are unique and never 0.
+///
+/// # Panics
+/// Panics if the workload has operations but there are no clients or no keys.
 pub fn generate(workload: &Workload, client_sites: &[usize], until_ms: u64, seed: u64) -> Vec<ScriptedOp> {
     let clients = client_sites.len() as u32;
     let mut stream = rng::stream(seed, "script");
     if workload.sale {
-        return sale(workload, client_sites, until_ms, &mut stream);
+        return generate_sale(workload, client_sites, until_ms, &mut stream);
     }
     let start_us = workload.start_ms * 1000;
     let window_us = (until_ms * 1000).saturating_sub(start_us);
@@ -38,39 +41,41 @@ pub fn generate(workload: &Workload, client_sites: &[usize], until_ms: u64, seed
         }
         let key = Key(deck.pop().expect("there is at least one key"));
         let (from_us, to_us) = (slot_start(u64::from(index)), slot_start(u64::from(index) + 1));
-        let at_us = from_us + rng::below(stream.next_u64(), to_us - from_us);
+        let at_us = from_us + rng::scale_below(stream.next_u64(), to_us - from_us);
         let id = index + 1;
-        let op = operation(workload, key, u64::from(id), stream.next_u64());
+        let op = choose_operation(workload, key, u64::from(id), stream.next_u64());
         script.push(ScriptedOp { id, client, at_us, op, fixed_expectation: false });
     }
     script
 }
 
-/// One seat after the other is sold. At each site a client wants it, and the sites take turns in being first.
-fn sale(workload: &Workload, client_sites: &[usize], until_ms: u64, stream: &mut impl Rng) -> Vec<ScriptedOp> {
-    let mut homes: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
-    client_sites.iter().zip(0..).for_each(|(site, client)| homes.entry(*site).or_default().push(client));
-    let homes: Vec<Vec<u32>> = homes.into_values().collect();
+/// Generates the ticket sale. For each seat in turn, one client per site tries to buy it. The site that goes first
+/// rotates.
+fn generate_sale(workload: &Workload, client_sites: &[usize], until_ms: u64, stream: &mut impl Rng) -> Vec<ScriptedOp> {
+    let mut clients_by_site: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+    client_sites.iter().zip(0..).for_each(|(site, client)| clients_by_site.entry(*site).or_default().push(client));
+    let clients_by_site: Vec<Vec<u32>> = clients_by_site.into_values().collect();
     let start_us = workload.start_ms * 1000;
     let slot_us = (until_ms * 1000).saturating_sub(start_us) / u64::from(workload.keys);
-    // In the first half of its time: the answers come in the second.
-    let turn_us = (slot_us / 2 / homes.len() as u64).max(1);
+    // Send all requests in the first half of the seat's slot, leaving the second half for responses.
+    let turn_us = (slot_us / 2 / clients_by_site.len() as u64).max(1);
     let mut script = Vec::new();
     for seat in 0..workload.keys {
-        let from_first = homes.iter().cycle().skip(seat as usize % homes.len());
-        for (turn, clients) in (0..).zip(from_first.take(homes.len())) {
+        let from_first = clients_by_site.iter().cycle().skip(seat as usize % clients_by_site.len());
+        for (turn, clients) in (0..).zip(from_first.take(clients_by_site.len())) {
             let client = clients[seat as usize % clients.len()];
-            let at_us = start_us + u64::from(seat) * slot_us + turn * turn_us + rng::below(stream.next_u64(), turn_us);
+            let at_us =
+                start_us + u64::from(seat) * slot_us + turn * turn_us + rng::scale_below(stream.next_u64(), turn_us);
             script.push(ScriptedOp::purchase(script.len() as u32 + 1, client, at_us, Key(seat)));
         }
     }
     script
 }
 
-fn operation(workload: &Workload, key: Key, value: u64, draw: u64) -> Op {
+fn choose_operation(workload: &Workload, key: Key, value: u64, random: u64) -> Op {
     let Workload { get, put, delete, cas, .. } = *workload;
     let [get, put, delete, cas] = [get, put, delete, cas].map(u64::from);
-    let at = rng::below(draw, get + put + delete + cas);
+    let at = rng::scale_below(random, get + put + delete + cas);
     if at < get {
         Op::Get { key }
     } else if at < get + put {
@@ -85,7 +90,7 @@ fn operation(workload: &Workload, key: Key, value: u64, draw: u64) -> Op {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check::history::transaction::Consistency;
+    use schism_check::history::transaction::ConsistencyLevel;
     use std::collections::BTreeSet;
 
     const WORKLOAD: Workload = Workload {
@@ -96,18 +101,18 @@ mod tests {
         put: 3,
         delete: 1,
         cas: 2,
-        reads_at_primaries: false,
-        consistency: Consistency::StrictSerializable,
+        reads_at_leaders: false,
+        consistency: ConsistencyLevel::StrictSerializable,
         sale: false,
     };
 
     #[test]
-    fn a_script_is_ordered_unique_and_fair() {
+    fn script_is_ordered_unique_and_fair() {
         let script = generate(&WORKLOAD, &[0; 6], 30_000, 11);
         assert_eq!(script.len(), 997);
         assert!(script.windows(2).all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us));
         assert!(script.iter().all(|op| (2_000_000..30_000_000).contains(&op.at_us)));
-        let values: Vec<u64> = script.iter().filter_map(|op| op.op.written()).collect();
+        let values: Vec<u64> = script.iter().filter_map(|op| op.op.written_value()).collect();
         assert_eq!(values.iter().collect::<BTreeSet<_>>().len(), values.len());
         assert!(!values.contains(&0));
         let mut by_client: BTreeMap<u32, Vec<&ScriptedOp>> = BTreeMap::new();
@@ -124,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mix_follows_the_weights() {
+    fn operation_mix_follows_weights() {
         let script = generate(&Workload { operations: 10_000, ..WORKLOAD }, &[0; 6], 30_000, 11);
         let count = |wanted: fn(&Op) -> bool| script.iter().filter(|op| wanted(&op.op)).count();
         assert!((3_800..4_200).contains(&count(|op| matches!(op, Op::Get { .. }))));
@@ -137,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn planned_times_are_spread_evenly() {
+    fn scheduled_times_are_spread_evenly() {
         let script = generate(&Workload { operations: 1000, ..WORKLOAD }, &[0; 3], 12_000, 5);
         for (second, expected) in (2..12).map(|second| (second, 100)) {
             let planned = script.iter().filter(|op| op.at_us / 1_000_000 == second).count();
@@ -146,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn each_seat_is_wanted_at_every_site_and_sold_before_the_next() {
+    fn sale_requests_each_seat_from_every_site_in_order() {
         let script = generate(&Workload { sale: true, keys: 5, ..WORKLOAD }, &[0, 0, 2], 12_000, 1);
         let seats: Vec<u32> = script.iter().map(|op| op.op.key().0).collect();
         assert_eq!(seats, [0, 0, 1, 1, 2, 2, 3, 3, 4, 4]);
@@ -158,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_alone_decides() {
+    fn script_depends_only_on_seed() {
         assert_eq!(generate(&WORKLOAD, &[0; 4], 9_000, 3), generate(&WORKLOAD, &[0; 4], 9_000, 3));
         assert_ne!(generate(&WORKLOAD, &[0; 4], 9_000, 3), generate(&WORKLOAD, &[0; 4], 9_000, 4));
     }

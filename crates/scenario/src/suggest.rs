@@ -1,9 +1,9 @@
-//! The part of an error that says what is allowed.
+//! Help text for unknown names.
 
-/// "did you mean", if a name is close, and the whole list.
-pub fn allowed(name: &str, names: Vec<&str>) -> String {
+/// Returns help text that lists the allowed `names`, with a "did you mean" suggestion if one is close to `name`.
+pub fn allowed_names_help(name: &str, names: Vec<&str>) -> String {
     if names.is_empty() {
-        return "nothing is allowed here".to_string();
+        return "no values are allowed here".to_string();
     }
     let list = names.join(", ");
     let distance = |candidate: &str| strsim::damerau_levenshtein(name, candidate);

@@ -1,53 +1,55 @@
-//! Swarm: each seed draws a scenario of its own, then its faults.
+//! Swarm testing: each seed samples its own scenario, and then its faults.
 //!
-//! One nemesis for all seeds has two weaknesses. What it never draws strong enough never happens, in no seed. And where every
-//! fault is in every run, faults hide each other: a cluster that is always losing messages never fills a queue. So a seed
-//! draws which kinds are on and how strong they are, and the shape of the cluster (Groce, Zhang, Eide, Chen, Regehr: Swarm
-//! Testing, ISSTA 2012). Lengths come from the time-outs of the system under test: below, around and far above each.
+//! Using one nemesis for all seeds has two weaknesses. A fault that is never strong enough is never exercised, and
+//! faults that occur in every run mask each other: for example, a cluster that always loses messages never fills a
+//! queue. Each seed therefore samples the enabled fault kinds, their intensity and the cluster shape (Groce, Zhang,
+//! Eide, Chen and Regehr, "Swarm Testing", ISSTA 2012). Durations are sampled below, near and far above each timeout of
+//! the system under test.
 
 use super::{Scenario, Site};
-use schism_sim::fault::draw::Draw;
-use schism_sim::fault::generate::Nemesis;
-use schism_sim::fault::kind::Drawn;
-use schism_sim::fault::model::{Chaos, FaultKind};
-use schism_sim::fault::ranges::Ranges;
+use schism_sim::fault::definition::NemesisPolicy;
+use schism_sim::fault::model::{FaultKind, MessageChaos};
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::ranges::NemesisRanges;
+use schism_sim::fault::sampler::FaultSampler;
 use serde::{Deserialize, Serialize};
 
-/// What a seed may draw, and the bounds of it. Ranges are `[least, most]`, both included.
+/// The ranges from which each seed samples its scenario. Ranges are `[min, max]`, inclusive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Swarm {
-    /// Nodes, in all sites together.
+pub struct SwarmConfig {
+    /// The total number of nodes.
     pub nodes: [u16; 2],
-    /// Sites.
+    /// The number of sites.
     pub sites: [u16; 2],
-    /// Clients, in all sites together.
+    /// The total number of clients.
     pub clients: [u16; 2],
-    /// Keys.
+    /// The number of keys.
     pub keys: [u32; 2],
-    /// Entries after which a node takes a snapshot.
+    /// The number of log entries between snapshots.
     pub snapshot_entries: [u64; 2],
-    /// In percent, how many faults are aimed, in the seeds that aim any: half of them.
-    pub aimed_percent: u64,
-    /// The greatest drift of a clock, in parts per million.
+    /// The percentage of faults that are event-triggered. Applies to half of the seeds; the others have no triggered
+    /// faults.
+    pub triggered_percent: u64,
+    /// The maximum clock drift, in parts per million.
     pub max_drift_ppm: u64,
-    /// The greatest offset of a clock, in milliseconds.
+    /// The maximum clock offset, in milliseconds.
     pub max_offset_ms: u64,
-    /// The longest extra time of a disk's operation, of a link and of a late message, in milliseconds.
+    /// The maximum delay added to a disk operation, a link or a reordered message, in milliseconds.
     pub max_stall_ms: u64,
-    /// The longest fault, in milliseconds; pauses too.
+    /// The maximum duration of a fault, including pauses, in milliseconds.
     pub max_fault_ms: u64,
 }
 
-impl Default for Swarm {
+impl Default for SwarmConfig {
     fn default() -> Self {
-        Swarm {
+        SwarmConfig {
             nodes: [3, 7],
             sites: [1, 3],
             clients: [3, 12],
             keys: [2, 24],
             snapshot_entries: [20, 400],
-            aimed_percent: 40,
+            triggered_percent: 40,
             max_drift_ppm: 100_000,
             max_offset_ms: 2000,
             max_stall_ms: 5000,
@@ -56,71 +58,73 @@ impl Default for Swarm {
     }
 }
 
-impl Swarm {
-    /// Checks its ranges.
+impl SwarmConfig {
+    /// Validates the ranges.
     ///
     /// # Errors
-    /// (field, problem, what is allowed) for the first one that fails.
-    pub fn check(&self) -> Result<(), (&'static str, String, String)> {
+    /// Returns the field name, error message and help text for the first invalid range.
+    pub fn validate(&self) -> Result<(), (&'static str, String, String)> {
         let ranges = [
             ("nodes", self.nodes.map(u64::from), 3, 15),
             ("sites", self.sites.map(u64::from), 1, 15),
             ("clients", self.clients.map(u64::from), 1, 100),
             ("keys", self.keys.map(u64::from), 1, 1000),
             ("snapshot_entries", self.snapshot_entries, 1, 1_000_000),
-            ("aimed_percent", [0, self.aimed_percent], 0, 100),
+            ("triggered_percent", [0, self.triggered_percent], 0, 100),
             ("max_drift_ppm", [0, self.max_drift_ppm], 0, 900_000),
             ("max_offset_ms", [1, self.max_offset_ms], 1, 86_400_000),
             ("max_stall_ms", [1, self.max_stall_ms], 1, 3_600_000),
             ("max_fault_ms", [1, self.max_fault_ms], 1, 3_600_000),
         ];
-        for (field, [least, most], from, to) in ranges {
-            if least > most || least < from || most > to {
-                let help = format!("allowed: {from} to {to}; of a range the least first");
-                return Err((field, format!("{least} to {most} cannot be drawn from"), help));
+        for (field, [min, max], from, to) in ranges {
+            if min > max || min < from || max > to {
+                let help = format!("allowed: {from} to {to}, with the minimum first");
+                return Err((field, format!("invalid range {min} to {max}"), help));
             }
         }
         Ok(())
     }
 
-    /// A nemesis of which is drawn which kinds are on, and how strong.
-    pub fn strengths(&self, scenario: &Scenario, nemesis: &Nemesis, draw: &mut Draw) -> Nemesis {
-        let mut kinds = nemesis.wanted(&scenario.topology());
+    /// Returns a variant of `nemesis` with randomly chosen fault kinds and intensities.
+    pub fn sample_nemesis(&self, scenario: &Scenario, nemesis: &Nemesis, draw: &mut FaultSampler) -> Nemesis {
+        let mut kinds = nemesis.enabled_kinds(&scenario.topology());
         draw.shuffle(&mut kinds);
-        let mut on = draw.between(1, kinds.len() as u64) as usize;
-        // Some services have no disk and no members to change: something must be on that acts on every service.
-        let acts_on_all = |kind: &&str| {
-            FaultKind::DESCRIPTIONS.iter().any(|known| known.name == *kind && known.drawn == Drawn::Freely)
+        let mut enabled = draw.between(1, kinds.len() as u64) as usize;
+        // Some services have no disk or membership changes, so enable at least one kind that affects every service.
+        let is_universal = |kind: &&str| {
+            FaultKind::DESCRIPTORS
+                .iter()
+                .any(|known| known.name == *kind && known.nemesis_policy == NemesisPolicy::ByDefault)
         };
-        if !kinds[..on].iter().any(acts_on_all)
-            && let Some(at) = kinds.iter().position(acts_on_all)
+        if !kinds[..enabled].iter().any(is_universal)
+            && let Some(at) = kinds.iter().position(is_universal)
         {
-            kinds.swap(on, at);
-            on += 1;
+            kinds.swap(enabled, at);
+            enabled += 1;
         }
-        kinds.truncate(on);
+        kinds.truncate(enabled);
         kinds.sort_unstable();
         let window = nemesis.until_ms - nemesis.start_ms;
         let thresholds = scenario.thresholds_ms();
-        let length = |most: u64, draw: &mut Draw| near(&thresholds, most.min(window), draw);
-        let pair = |most: u64, draw: &mut Draw| {
-            let one = length(most, draw);
-            // Half of the ranges are one value: of two, the greater is seldom small.
-            let other = if draw.one_in(2) { one } else { length(most, draw) };
-            [one.min(other), one.max(other)]
+        let length = |max: u64, draw: &mut FaultSampler| sample_near_threshold(&thresholds, max.min(window), draw);
+        let pair = |max: u64, draw: &mut FaultSampler| {
+            let first = length(max, draw);
+            // Use a single value for half of the ranges, because the larger of two samples is rarely small.
+            let second = if draw.one_in(2) { first } else { length(max, draw) };
+            [first.min(second), first.max(second)]
         };
         let [min_ms, max_ms] = pair(self.max_fault_ms, draw);
-        let ppm = |draw: &mut Draw| {
-            let most = around([1000, 600_000], draw);
-            [most / 4 + 1, most]
+        let ppm = |draw: &mut FaultSampler| {
+            let max = sample_log_uniform([1000, 600_000], draw);
+            [max / 4 + 1, max]
         };
-        let ranges = Ranges {
+        let ranges = NemesisRanges {
             drift_ppm: if self.max_drift_ppm == 0 {
                 0
             } else {
-                around([1.min(self.max_drift_ppm), self.max_drift_ppm], draw)
+                sample_log_uniform([1.min(self.max_drift_ppm), self.max_drift_ppm], draw)
             },
-            offset_ms: around([1, self.max_offset_ms], draw),
+            offset_ms: sample_log_uniform([1, self.max_offset_ms], draw),
             latency_ms: pair(self.max_stall_ms, draw),
             flap_ms: pair(self.max_stall_ms, draw),
             pause_ms: Some(pair(self.max_fault_ms, draw)),
@@ -131,43 +135,45 @@ impl Swarm {
             reorder_ms: pair(self.max_stall_ms, draw),
             duplicate_ppm: ppm(draw),
             jitter_ms: [0, draw.between(0, thresholds[0])],
-            aim_ms: [0, length(self.max_stall_ms, draw)],
+            trigger_delay_ms: [0, length(self.max_stall_ms, draw)],
         };
-        let least = u64::from(nemesis.faults).div_ceil(4);
+        let min = u64::from(nemesis.faults).div_ceil(4);
         Nemesis {
-            faults: draw.between(least, u64::from(nemesis.faults)) as u32,
+            faults: draw.between(min, u64::from(nemesis.faults)) as u32,
             min_ms,
             max_ms,
             kinds: kinds.into_iter().map(str::to_owned).collect(),
             ranges,
-            aimed_percent: if draw.one_in(2) { self.aimed_percent } else { 0 },
+            triggered_percent: if draw.one_in(2) { self.triggered_percent } else { 0 },
             ..nemesis.clone()
         }
     }
 }
 
 impl Scenario {
-    /// The scenario that this seed draws from a swarm; without one, or with a recorded run, the scenario itself.
+    /// Returns the scenario that `seed` samples from the swarm configuration.
+    ///
+    /// Returns the scenario unchanged if it has no swarm configuration or contains a recorded run.
     #[must_use]
-    pub fn drawn(&self, seed: u64) -> Scenario {
+    pub fn sample_for_seed(&self, seed: u64) -> Scenario {
         let (Some(swarm), None) = (&self.swarm, &self.explicit) else { return self.clone() };
         let topology = self.topology();
-        let ranges = Ranges::default();
-        let mut draw = Draw::named("swarm", &topology, &ranges, seed);
-        let mut drawn = Scenario { swarm: None, ..self.clone() };
-        shape(&mut drawn, swarm, &mut draw);
-        // In half of the seeds no message is lost by itself: what only a quiet network shows has its chance too.
+        let ranges = NemesisRanges::default();
+        let mut draw = FaultSampler::with_stream_name("swarm", &topology, &ranges, seed);
+        let mut sampled = Scenario { swarm: None, ..self.clone() };
+        sample_shape(&mut sampled, swarm, &mut draw);
+        // Disable background message faults in half of the seeds, because some bugs appear only on a reliable network.
         if draw.one_in(2) {
-            drawn.messages = Chaos::NONE;
+            sampled.messages = MessageChaos::NONE;
         }
         if let Some(nemesis) = &self.nemesis {
-            drawn.nemesis = Some(swarm.strengths(&drawn, nemesis, &mut draw));
+            sampled.nemesis = Some(swarm.sample_nemesis(&sampled, nemesis, &mut draw));
         }
-        drawn
+        sampled
     }
 
-    /// The lengths at which the system under test behaves otherwise, in milliseconds: what a magnitude must be drawn below,
-    /// around and above.
+    /// Returns the durations at which the behaviour of the system under test changes (its timeouts and heartbeat
+    /// interval), in milliseconds and in ascending order.
     pub fn thresholds_ms(&self) -> Vec<u64> {
         let timing = &self.timing;
         let mut thresholds = vec![
@@ -184,52 +190,55 @@ impl Scenario {
     }
 }
 
-/// Draws sites, nodes, clients, keys and the snapshot policy.
-fn shape(drawn: &mut Scenario, swarm: &Swarm, draw: &mut Draw) {
-    let mut within = |[least, most]: [u16; 2]| draw.between(u64::from(least), u64::from(most)) as u16;
+/// Samples the sites, nodes, clients, keys and snapshot policy.
+fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, draw: &mut FaultSampler) {
+    let mut within = |[min, max]: [u16; 2]| draw.between(u64::from(min), u64::from(max)) as u16;
     let nodes = within(swarm.nodes);
     let sites = within(swarm.sites).min(nodes);
     let clients = within(swarm.clients).max(1);
-    let names = drawn.sites.iter().map(|site| site.name.clone());
+    let names = sampled.sites.iter().map(|site| site.name.clone());
     let names: Vec<String> = names.chain((1..=sites).map(|n| format!("site-{n}"))).collect();
-    let share = |all: u16, site: u16| all / sites + u16::from(site < all % sites);
+    let per_site = |all: u16, site: u16| all / sites + u16::from(site < all % sites);
     let site = |(at, name): (u16, &String)| Site {
         name: name.clone(),
-        nodes: share(nodes, at),
-        clients: share(clients, at),
+        nodes: per_site(nodes, at),
+        clients: per_site(clients, at),
         witness: false,
         standby: false,
     };
-    drawn.sites = (0..sites).zip(&names).map(site).collect();
-    let has = |name: &String| drawn.sites.iter().any(|site| site.name == *name);
-    drawn.latency.between.retain(|between| has(&between.a) && has(&between.b));
-    let [least, most] = swarm.keys.map(u64::from);
-    drawn.workload.keys = draw.between(least, most) as u32;
-    drawn.snapshot_entries = Some(around(swarm.snapshot_entries, draw));
+    sampled.sites = (0..sites).zip(&names).map(site).collect();
+    let has = |name: &String| sampled.sites.iter().any(|site| site.name == *name);
+    sampled.latency.between.retain(|between| has(&between.a) && has(&between.b));
+    let [min, max] = swarm.keys.map(u64::from);
+    sampled.workload.keys = draw.between(min, max) as u32;
+    sampled.snapshot_entries = Some(sample_log_uniform(swarm.snapshot_entries, draw));
 }
 
-/// A length below, around or far above one of the thresholds, 1 to `most`.
-pub fn near(thresholds: &[u64], most: u64, draw: &mut Draw) -> u64 {
+/// Samples a duration below, near or far above one of `thresholds`, clamped to `1..=max`.
+///
+/// # Panics
+/// Panics if `thresholds` is empty or `max` is 0.
+pub fn sample_near_threshold(thresholds: &[u64], max: u64, draw: &mut FaultSampler) -> u64 {
     let threshold = thresholds[draw.between(0, thresholds.len() as u64 - 1) as usize];
     let percent = match draw.between(0, 2) {
         0 => draw.between(10, 90),
         1 => draw.between(90, 125),
         _ => draw.between(125, 500),
     };
-    (threshold * percent / 100).clamp(1, most)
+    (threshold * percent / 100).clamp(1, max)
 }
 
-/// Between two numbers, each order of magnitude (to the base of two) as likely as any other.
-fn around([least, most]: [u64; 2], draw: &mut Draw) -> u64 {
-    let doublings = u64::from((most / least.max(1)).max(1).ilog2());
-    let from = least << draw.between(0, doublings);
-    draw.between(from, (from * 2).min(most).max(from)).min(most)
+/// Samples a value in the range so that each power of two is equally likely.
+fn sample_log_uniform([min, max]: [u64; 2], draw: &mut FaultSampler) -> u64 {
+    let doublings = u64::from((max / min.max(1)).max(1).ilog2());
+    let from = min << draw.between(0, doublings);
+    draw.between(from, (from * 2).min(max).max(from)).min(max)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::materialise;
+    use crate::materialize;
     use schism_sim::fault::validate::validate;
     use std::collections::BTreeSet;
 
@@ -238,30 +247,33 @@ mod tests {
     }
 
     #[test]
-    fn every_seed_draws_a_scenario_that_could_have_been_written() {
+    fn every_seed_samples_a_valid_scenario() {
         let swarm = swarm_scenario();
         let mut shapes = BTreeSet::new();
         for seed in 0..300 {
-            let drawn = swarm.drawn(seed);
-            drawn.check().unwrap();
-            assert_eq!(drawn, swarm.drawn(seed));
-            assert_eq!(drawn.drawn(seed), drawn, "what is drawn is drawn once");
-            shapes.insert((drawn.topology().nodes, drawn.sites.len()));
-            let faults = materialise(&drawn, seed).schedule.faults;
+            let sampled = swarm.sample_for_seed(seed);
+            sampled.validate().unwrap();
+            assert_eq!(sampled, swarm.sample_for_seed(seed));
+            assert_eq!(sampled.sample_for_seed(seed), sampled, "sampling should be idempotent");
+            shapes.insert((sampled.topology().nodes, sampled.sites.len()));
+            let faults = materialize(&sampled, seed).schedule.faults;
             assert!(!faults.is_empty() && faults.iter().all(|fault| fault.for_ms.is_some()));
-            validate(&faults, &drawn.topology(), drawn.timing.duration_ms).unwrap();
-            let kinds = drawn.nemesis.as_ref().unwrap().kinds.iter();
+            validate(&faults, &sampled.topology(), sampled.timing.duration_ms).unwrap();
+            let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
             let needs_more = ["slow_disk", "disk_errors", "full_disk", "power_loss", "clock", "membership"];
-            assert!(kinds.clone().any(|kind| !needs_more.contains(&&**kind)), "{kinds:?} may concern no service");
+            assert!(
+                kinds.clone().any(|kind| !needs_more.contains(&&**kind)),
+                "none of {kinds:?} affects every service"
+            );
         }
         assert!((3..=7).all(|nodes| (1..=3).all(|sites| shapes.contains(&(nodes, sites)))), "{shapes:?}");
         let plain = Scenario::parse("every-fault", include_str!("../../../sims/every-fault.toml")).unwrap();
-        assert_eq!(plain.drawn(5), plain, "a scenario without a swarm stays as it is");
+        assert_eq!(plain.sample_for_seed(5), plain, "a scenario without a swarm should be unchanged");
     }
 
-    /// The cause of most bugs that one nemesis missed: no stall outlasted an election time-out.
+    /// A fixed nemesis missed bugs mostly because no stall outlasted an election timeout.
     #[test]
-    fn lengths_reach_below_around_and_far_above_every_threshold() {
+    fn durations_are_sampled_below_near_and_above_every_threshold() {
         let swarm = swarm_scenario();
         type Magnitude = fn(&Nemesis) -> u64;
         let magnitudes: [(&str, Magnitude); 6] = [
@@ -272,14 +284,14 @@ mod tests {
             ("fault", |nemesis| nemesis.max_ms),
             ("flap", |nemesis| nemesis.ranges.flap_ms[1]),
         ];
-        let drawn: Vec<Nemesis> = (0..400).map(|seed| swarm.drawn(seed).nemesis.unwrap()).collect();
+        let sampled: Vec<Nemesis> = (0..400).map(|seed| swarm.sample_for_seed(seed).nemesis.unwrap()).collect();
         for (name, magnitude) in magnitudes {
             for threshold in swarm.thresholds_ms() {
-                let count = |is: &dyn Fn(u64) -> bool| drawn.iter().filter(|nemesis| is(magnitude(nemesis))).count();
+                let count = |is: &dyn Fn(u64) -> bool| sampled.iter().filter(|nemesis| is(magnitude(nemesis))).count();
                 assert!(count(&|ms| ms * 10 < threshold * 9) > 3, "{name} is never below {threshold} ms");
                 assert!(
                     count(&|ms| ms * 10 >= threshold * 9 && ms * 4 <= threshold * 5) > 3,
-                    "{name} around {threshold} ms"
+                    "{name} is never near {threshold} ms"
                 );
                 assert!(count(&|ms| ms > threshold * 3 / 2) > 3, "{name} is never far above {threshold} ms");
             }
@@ -287,23 +299,23 @@ mod tests {
     }
 
     #[test]
-    fn the_bounds_hold() {
+    fn swarm_limits_are_respected_and_validated() {
         let mut swarm = swarm_scenario();
-        let bounds = Swarm { max_drift_ppm: 900, max_stall_ms: 40, max_fault_ms: 700, ..Swarm::default() };
+        let bounds = SwarmConfig { max_drift_ppm: 900, max_stall_ms: 40, max_fault_ms: 700, ..SwarmConfig::default() };
         swarm.swarm = Some(bounds);
         for seed in 0..200 {
-            let Nemesis { ranges, max_ms, .. } = swarm.drawn(seed).nemesis.unwrap();
+            let Nemesis { ranges, max_ms, .. } = swarm.sample_for_seed(seed).nemesis.unwrap();
             assert!(ranges.drift_ppm <= 900 && ranges.slow_disk_ms[1] <= 40 && ranges.reorder_ms[1] <= 40);
             assert!(max_ms <= 700 && ranges.pause_ms.unwrap()[1] <= 700);
         }
-        let wrong = |change: fn(&mut Swarm)| {
-            let mut swarm = Swarm::default();
+        let invalid_field = |change: fn(&mut SwarmConfig)| {
+            let mut swarm = SwarmConfig::default();
             change(&mut swarm);
-            swarm.check().unwrap_err().0
+            swarm.validate().unwrap_err().0
         };
-        assert_eq!(wrong(|swarm| swarm.nodes = [5, 3]), "nodes");
-        assert_eq!(wrong(|swarm| swarm.max_drift_ppm = 900_001), "max_drift_ppm");
-        assert_eq!(wrong(|swarm| swarm.aimed_percent = 101), "aimed_percent");
-        assert_eq!(Swarm::default().check(), Ok(()));
+        assert_eq!(invalid_field(|swarm| swarm.nodes = [5, 3]), "nodes");
+        assert_eq!(invalid_field(|swarm| swarm.max_drift_ppm = 900_001), "max_drift_ppm");
+        assert_eq!(invalid_field(|swarm| swarm.triggered_percent = 101), "triggered_percent");
+        assert_eq!(SwarmConfig::default().validate(), Ok(()));
     }
 }

@@ -1,150 +1,162 @@
-//! Validates a scenario. Each error says where, what, and what is allowed.
+//! Scenario validation. Each error has a location, a message and help text.
 
-use super::suggest::allowed;
-use super::{Expectation, Explicit, Scenario, Site, Swarm, bounds};
-use schism_sim::fault::generate::Nemesis;
+use super::suggest::allowed_names_help;
+use super::{Expectation, ExplicitRun, Scenario, Site, SwarmConfig, limits};
 use schism_sim::fault::model::Fault;
-use schism_sim::fault::timeline::flaps;
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::timeline::max_flap_transitions;
 use schism_sim::fault::topology::Topology;
-use schism_sim::fault::validate::{ScheduleError, message_chaos, validate as validate_faults};
+use schism_sim::fault::validate::{ScheduleError, validate as validate_faults, validate_message_chaos};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// One step on the path to a value in a file.
+/// A segment of the path to a value in a TOML file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
-    /// A field of the format.
+pub(super) enum PathSegment {
+    /// A field defined by the format.
     Field(&'static str),
-    /// A key that the file's author chose.
+    /// A user-defined key.
     Key(String),
-    /// An element of a list.
+    /// A list index.
     Index(usize),
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for PathSegment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Step::Field(name) => f.write_str(name),
-            Step::Key(name) => f.write_str(name),
-            Step::Index(index) => write!(f, "{index}"),
+            PathSegment::Field(name) => f.write_str(name),
+            PathSegment::Key(name) => f.write_str(name),
+            PathSegment::Index(index) => write!(f, "{index}"),
         }
     }
 }
 
-/// An error of validation: where, what, and what is allowed.
+/// A validation error, with the path to the invalid value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Complaint {
-    pub(super) path: Vec<Step>,
+pub(super) struct ValidationError {
+    pub(super) path: Vec<PathSegment>,
     pub(super) problem: String,
     pub(super) help: String,
 }
 
-type Checked = Result<(), Complaint>;
+type ValidationResult = Result<(), ValidationError>;
 
-/// Simulated milliseconds in a day: no duration may be longer, so that nanoseconds never overflow.
+/// The upper limit for any duration: one day. It keeps nanosecond values from overflowing.
 const DAY_MS: u64 = 86_400_000;
 
-/// Clients write values above this on their own, once the script is over.
+/// The exclusive upper bound of scripted values. Larger values are reserved for the probes that follow the script.
 const SCRIPT_VALUES_END: u64 = 1 << 40;
 
 macro_rules! path {
-    ($($step:expr),*) => { vec![$(Step::from($step)),*] };
+    ($($step:expr),*) => { vec![$(PathSegment::from($step)),*] };
 }
 
-impl From<&'static str> for Step {
-    fn from(field: &'static str) -> Step {
-        Step::Field(field)
+impl From<&'static str> for PathSegment {
+    fn from(field: &'static str) -> PathSegment {
+        PathSegment::Field(field)
     }
 }
 
-impl From<usize> for Step {
-    fn from(index: usize) -> Step {
-        Step::Index(index)
+impl From<usize> for PathSegment {
+    fn from(index: usize) -> PathSegment {
+        PathSegment::Index(index)
     }
 }
 
-impl From<String> for Step {
-    fn from(key: String) -> Step {
-        Step::Key(key)
+impl From<String> for PathSegment {
+    fn from(key: String) -> PathSegment {
+        PathSegment::Key(key)
     }
 }
 
-fn complain<T>(path: Vec<Step>, problem: impl Into<String>, help: impl Into<String>) -> Result<T, Complaint> {
-    Err(Complaint { path, problem: problem.into(), help: help.into() })
+fn invalid<T>(
+    path: Vec<PathSegment>,
+    problem: impl Into<String>,
+    help: impl Into<String>,
+) -> Result<T, ValidationError> {
+    Err(ValidationError { path, problem: problem.into(), help: help.into() })
 }
 
-/// The first error of a scenario, if any. `systems`, if given, are the only ones that may be named.
-pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> Checked {
+/// Validates `scenario` and returns the first error. If `systems` is given, the scenario may name only those systems.
+pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> ValidationResult {
     if !is_name(&scenario.name) {
-        return complain(path!["name"], format!("`{}` is no name", scenario.name), NAME);
+        return invalid(path!["name"], format!("invalid scenario name `{}`", scenario.name), NAME_HELP);
     }
-    if scenario.title.chars().count() > bounds::TITLE {
-        let problem = format!("a title of {} characters", scenario.title.chars().count());
-        return complain(path!["title"], problem, format!("allowed: {}; `story` may be long", bounds::TITLE));
+    if scenario.title.chars().count() > limits::MAX_TITLE_CHARS {
+        let problem = format!("title is too long ({} characters)", scenario.title.chars().count());
+        return invalid(
+            path!["title"],
+            problem,
+            format!("allowed: up to {} characters; put longer text in `description`", limits::MAX_TITLE_CHARS),
+        );
     }
     if scenario.title.trim().is_empty() || scenario.title.contains('\n') {
-        return complain(path!["title"], "the title is not one line", "write one line that says what happens");
+        return invalid(
+            path!["title"],
+            "the title must be a single non-empty line",
+            "summarize the scenario in one line",
+        );
     }
-    sites(scenario)?;
+    validate_sites(scenario)?;
     let topology = scenario.topology();
-    timing(scenario)?;
-    latency(scenario)?;
-    workload(scenario)?;
-    message_chaos(&scenario.messages)
-        .or_else(|(field, problem, help)| complain(path!["messages", field], problem, help))?;
+    validate_timing(scenario)?;
+    validate_latency(scenario)?;
+    validate_workload(scenario)?;
+    validate_message_chaos(&scenario.messages)
+        .or_else(|(field, problem, help)| invalid(path!["messages", field], problem, help))?;
     let duration_ms = scenario.timing.duration_ms;
-    faults(&scenario.faults, &topology, duration_ms)
-        .or_else(|error| complain(path!["faults", error.fault, error.field], error.problem, error.help))?;
-    if let Some(Err((field, problem, help))) = scenario.swarm.as_ref().map(Swarm::check) {
-        return complain(path!["swarm", field], problem, help);
+    validate_schedule(&scenario.faults, &topology, duration_ms)
+        .or_else(|error| invalid(path!["faults", error.fault, error.field], error.problem, error.help))?;
+    if let Some(Err((field, problem, help))) = scenario.swarm.as_ref().map(SwarmConfig::validate) {
+        return invalid(path!["swarm", field], problem, help);
     }
     if scenario.snapshot_entries == Some(0) {
-        return complain(path!["snapshot_entries"], "a snapshot after no entries", "allowed: 1 and more");
+        return invalid(path!["snapshot_entries"], "the snapshot interval must not be zero", "allowed: 1 or more");
     }
     if scenario.disk_bytes.is_some_and(|bytes| bytes < 512) {
-        return complain(path!["disk_bytes"], "a disk that holds next to nothing", "allowed: 512 and more");
+        return invalid(path!["disk_bytes"], "the disk is too small", "allowed: 512 or more");
     }
     if let Some(nemesis) = &scenario.nemesis {
-        check_nemesis(nemesis, &topology, duration_ms)?;
+        validate_nemesis(nemesis, &topology, duration_ms)?;
     }
     for (system, expectation) in &scenario.expect {
-        known_system(system, systems, || path!["expect", system.clone()])?;
-        expected(system, expectation, &scenario.sites)?;
+        validate_system_name(system, systems, || path!["expect", system.clone()])?;
+        validate_expectation(system, expectation, &scenario.sites)?;
     }
     match &scenario.explicit {
         Some(recorded) => {
-            known_system(&recorded.system, systems, || path!["explicit", "system"])?;
-            explicit(recorded, scenario, &topology)
+            validate_system_name(&recorded.system, systems, || path!["explicit", "system"])?;
+            validate_explicit(recorded, scenario, &topology)
         }
         None => Ok(()),
     }
 }
 
-const NAME: &str = "allowed: up to 64 lower-case letters, digits and hyphens, beginning with a letter";
+const NAME_HELP: &str = "allowed: up to 64 lower-case letters, digits and hyphens, starting with a letter";
 
 fn is_name(name: &str) -> bool {
-    name.len() <= bounds::NAME
+    name.len() <= limits::MAX_NAME_CHARS
         && name.starts_with(|first: char| first.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
 }
 
-/// Whether a name is that of a system made of a program: any command line may be one.
+/// Returns `true` if `name` refers to an external program, in which case any command line may follow the prefix.
 fn is_program(name: &str) -> bool {
     ["nodes:", "nodes/", "maelstrom:", "maelstrom/"].iter().any(|prefix| name.starts_with(prefix))
 }
 
-fn known_system(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<Step>) -> Checked {
+fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {
     match systems {
         Some(systems) if !systems.contains(&name) && !is_program(name) => {
-            complain(path(), format!("there is no system `{name}`"), allowed(name, systems.to_vec()))
+            invalid(path(), format!("unknown system `{name}`"), allowed_names_help(name, systems.to_vec()))
         }
         _ => Ok(()),
     }
 }
 
-/// Validates a schedule: its size, and each of its faults.
-fn faults(schedule: &[Fault], topology: &Topology, duration_ms: u64) -> Result<(), ScheduleError> {
-    let too_much = |fault: usize, problem: String, most: u64| {
+/// Validates the size of a schedule and each of its faults.
+fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) -> Result<(), ScheduleError> {
+    let limit_error = |fault: usize, problem: String, max: u64| {
         let Fault { at_ms, kind, .. } = &schedule[fault];
         Err(ScheduleError {
             fault,
@@ -152,68 +164,71 @@ fn faults(schedule: &[Fault], topology: &Topology, duration_ms: u64) -> Result<(
             at_ms: *at_ms,
             field: "fault",
             problem,
-            help: format!("allowed: {most}"),
+            help: format!("allowed: {max}"),
         })
     };
-    if schedule.len() > bounds::FAULTS {
-        return too_much(bounds::FAULTS, format!("{} faults are too many", schedule.len()), bounds::FAULTS as u64);
+    if schedule.len() > limits::MAX_FAULTS {
+        return limit_error(
+            limits::MAX_FAULTS,
+            format!("too many faults ({})", schedule.len()),
+            limits::MAX_FAULTS as u64,
+        );
     }
-    let flaps = flaps(schedule, duration_ms);
-    let first = schedule.iter().position(|fault| fault.kind.flaps().is_some());
-    match first.filter(|_| flaps > bounds::FLAPS) {
-        Some(first) => too_much(first, format!("links go up or down {flaps} times in all"), bounds::FLAPS),
+    let flaps = max_flap_transitions(schedule, duration_ms);
+    let first = schedule.iter().position(|fault| fault.kind.flap_intervals().is_some());
+    match first.filter(|_| flaps > limits::MAX_FLAPS) {
+        Some(first) => limit_error(first, format!("too many link state changes ({flaps})"), limits::MAX_FLAPS),
         None => validate_faults(schedule, topology, duration_ms),
     }
 }
 
-/// Validates the sites.
-pub(super) fn sites(scenario: &Scenario) -> Checked {
+pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
     let mut names = BTreeSet::new();
     for (index, site) in scenario.sites.iter().enumerate() {
         let at = |field| path!["sites", index, field];
         let looks_like_a_node = site.name.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
         if !is_name(&site.name) || looks_like_a_node || site.name == "world" {
-            let help = format!("{NAME}; not `world`, and not like a node's name (`n1`)");
-            return complain(at("name"), format!("`{}` is no name for a site", site.name), help);
+            let help = format!("{NAME}; `world` and node names such as `n1` are reserved");
+            return invalid(at("name"), format!("invalid site name `{}`", site.name), help);
         }
         if !names.insert(&site.name) {
-            return complain(at("name"), format!("there are two sites `{}`", site.name), "give each its own name");
+            return invalid(at("name"), format!("duplicate site name `{}`", site.name), "give each site a unique name");
         }
         if site.nodes == 0 {
-            return complain(at("nodes"), "a site without nodes", "allowed: 1 and more");
+            return invalid(at("nodes"), "site has no nodes", "allowed: 1 or more");
         }
         if site.witness && site.standby {
-            return complain(
+            return invalid(
                 at("standby"),
-                "a witness takes nothing over",
+                "a witness site cannot be a standby",
                 "allowed: `witness` or `standby`, not both",
             );
         }
         if site.witness && site.clients > 0 {
-            return complain(at("clients"), "a witness site is nobody's home", "allowed: 0, or `witness = false`");
+            return invalid(at("clients"), "a witness site cannot have clients", "allowed: 0, or `witness = false`");
         }
     }
     if !scenario.sites.iter().any(|site| !site.witness && !site.standby) {
-        let help = "leave `standby` or `witness` out at one site";
-        return complain(path!["sites"], "no site is the home of any key", help);
+        let help = "remove `standby` or `witness` from at least one site";
+        return invalid(path!["sites"], "every site is a witness or a standby", help);
     }
     let hosts: usize = scenario.sites.iter().map(|site| usize::from(site.nodes) + usize::from(site.clients > 0)).sum();
     if hosts >= Topology::MAX_HOSTS {
-        let help = format!("allowed: {} nodes and client hosts in all", Topology::MAX_HOSTS - 1);
-        return complain(path!["sites"], format!("{hosts} hosts are too many"), help);
+        let help = format!("allowed: {} nodes and client hosts in total", Topology::MAX_HOSTS - 1);
+        return invalid(path!["sites"], format!("too many hosts ({hosts})"), help);
     }
     let clients: usize = scenario.sites.iter().map(|site| usize::from(site.clients)).sum();
-    if clients > bounds::CLIENTS {
-        let help = format!("allowed: {} in all sites", bounds::CLIENTS);
-        return complain(path!["sites"], format!("{clients} clients are too many"), help);
+    if clients > limits::MAX_CLIENTS {
+        let help = format!("allowed: {} in total", limits::MAX_CLIENTS);
+        return invalid(path!["sites"], format!("too many clients ({clients})"), help);
     }
     if !scenario.sites.iter().any(|site| site.clients > 0) {
-        return complain(path!["sites"], "nobody asks anything", "give at least one site `clients = 1`");
+        return invalid(path!["sites"], "no site has clients", "set `clients = 1` on at least one site");
     }
     Ok(())
 }
 
-fn timing(scenario: &Scenario) -> Checked {
+fn validate_timing(scenario: &Scenario) -> ValidationResult {
     let timing = &scenario.timing;
     let at = |field| path!["timing", field];
     let durations = [
@@ -228,30 +243,31 @@ fn timing(scenario: &Scenario) -> Checked {
     ];
     for (field, ms) in durations {
         if !(1..=DAY_MS).contains(&ms) {
-            return complain(at(field), format!("{ms} ms is out of range"), format!("allowed: 1 to {DAY_MS} (a day)"));
+            return invalid(at(field), format!("{ms} ms is out of range"), format!("allowed: 1 to {DAY_MS} (one day)"));
         }
     }
     if timing.heartbeat_ms >= timing.election_min_ms {
         let problem = format!(
-            "heartbeats every {} ms, but elections already after {} ms of silence",
+            "the heartbeat interval ({} ms) must be less than the minimum election timeout ({} ms)",
             timing.heartbeat_ms, timing.election_min_ms
         );
-        let help = "allowed: a heartbeat below `election_min_ms`; a third of it or less is usual";
-        return complain(at("heartbeat_ms"), problem, help);
+        let help = "allowed: below `election_min_ms`, typically a third of it or less";
+        return invalid(at("heartbeat_ms"), problem, help);
     }
     if timing.election_min_ms >= timing.election_max_ms {
-        let problem = format!("the longest time-out, {} ms, is not above the shortest", timing.election_max_ms);
+        let problem =
+            format!("the maximum election timeout ({} ms) must be greater than the minimum", timing.election_max_ms);
         let help = format!("allowed: above `election_min_ms`, which is {}", timing.election_min_ms);
-        return complain(at("election_max_ms"), problem, help);
+        return invalid(at("election_max_ms"), problem, help);
     }
     if timing.attempt_timeout_ms > timing.operation_timeout_ms {
         let help = format!("allowed: up to `operation_timeout_ms`, which is {}", timing.operation_timeout_ms);
-        return complain(at("attempt_timeout_ms"), "one attempt outlasts its operation", help);
+        return invalid(at("attempt_timeout_ms"), "the attempt timeout exceeds the operation timeout", help);
     }
     Ok(())
 }
 
-fn latency(scenario: &Scenario) -> Checked {
+fn validate_latency(scenario: &Scenario) -> ValidationResult {
     let latency = &scenario.latency;
     let mut all = vec![(path!["latency", "local_ms"], latency.local_ms), (path!["latency", "wan_ms"], latency.wan_ms)];
     let site_names = || scenario.sites.iter().map(|site| site.name.as_str()).collect::<Vec<_>>();
@@ -259,140 +275,153 @@ fn latency(scenario: &Scenario) -> Checked {
     for (index, between) in latency.between.iter().enumerate() {
         for (field, name) in [("a", &between.a), ("b", &between.b)] {
             if !site_names().contains(&name.as_str()) {
-                let help = allowed(name, site_names());
-                return complain(path!["latency", "between", index, field], format!("there is no site `{name}`"), help);
+                let help = allowed_names_help(name, site_names());
+                return invalid(path!["latency", "between", index, field], format!("unknown site `{name}`"), help);
             }
         }
         if between.a == between.b {
-            let help = "allowed: two sites; `local_ms` holds within each";
-            return complain(path!["latency", "between", index, "b"], "a site and itself", help);
+            let help = "allowed: two different sites; use `local_ms` for the latency within a site";
+            return invalid(path!["latency", "between", index, "b"], "`a` and `b` are the same site", help);
         }
         if !pairs.insert((between.a.clone().min(between.b.clone()), between.a.clone().max(between.b.clone()))) {
-            let problem = format!("the latency between `{}` and `{}` is given twice", between.a, between.b);
-            return complain(path!["latency", "between", index], problem, "give each pair once; it holds both ways");
+            let problem = format!("duplicate latency between `{}` and `{}`", between.a, between.b);
+            return invalid(
+                path!["latency", "between", index],
+                problem,
+                "list each pair once; the latency applies in both directions",
+            );
         }
         all.push((path!["latency", "between", index, "ms"], between.ms));
     }
     for (at, ms) in &all {
         if !(1..=DAY_MS).contains(ms) {
-            let help = format!("allowed: 1 to {DAY_MS}; a message never arrives in the step in which it was sent");
-            return complain(at.clone(), format!("a latency of {ms} ms is out of range"), help);
+            let help = format!("allowed: 1 to {DAY_MS}; a message cannot arrive in the step in which it is sent");
+            return invalid(at.clone(), format!("a latency of {ms} ms is out of range"), help);
         }
     }
     Ok(())
 }
 
-fn workload(scenario: &Scenario) -> Checked {
+fn validate_workload(scenario: &Scenario) -> ValidationResult {
     let workload = &scenario.workload;
     let at = |field| path!["workload", field];
-    for (field, count, most) in
-        [("keys", workload.keys, bounds::KEYS), ("operations", workload.operations, bounds::OPERATIONS)]
+    for (field, count, max) in
+        [("keys", workload.keys, limits::MAX_KEYS), ("operations", workload.operations, limits::MAX_OPERATIONS)]
     {
-        if !(1..=most).contains(&count) {
-            return complain(at(field), format!("{count} {field} are out of range"), format!("allowed: 1 to {most}"));
+        if !(1..=max).contains(&count) {
+            return invalid(
+                at(field),
+                format!("number of {field} ({count}) is out of range"),
+                format!("allowed: 1 to {max}"),
+            );
         }
     }
     let clients: u64 = scenario.sites.iter().map(|site| u64::from(site.clients)).sum();
-    if clients * u64::from(workload.keys) > bounds::CLIENT_KEYS {
-        let problem = format!("{} keys are too many for {clients} clients", workload.keys);
-        return complain(at("keys"), problem, format!("allowed: 1 to {}", bounds::CLIENT_KEYS / clients));
+    if clients * u64::from(workload.keys) > limits::MAX_CLIENT_KEY_PAIRS {
+        let problem = format!("too many keys ({}) for {clients} clients", workload.keys);
+        return invalid(at("keys"), problem, format!("allowed: 1 to {}", limits::MAX_CLIENT_KEY_PAIRS / clients));
     }
     if [workload.get, workload.put, workload.delete, workload.cas] == [0; 4] {
         let help = "give at least one of `get`, `put`, `delete`, `cas` a weight above 0";
-        return complain(path!["workload"], "the weights of all operations are zero", help);
+        return invalid(path!["workload"], "all operation weights are zero", help);
     }
     for (field, names) in [("clients", &scenario.names.clients), ("keys", &scenario.names.keys)] {
-        let most = if field == "keys" { u64::from(workload.keys) } else { clients };
-        if names.len() as u64 > most {
-            let problem = format!("{} names for {most} {field}", names.len());
-            return complain(path!["names", field], problem, format!("allowed: up to {most}"));
+        let max = if field == "keys" { u64::from(workload.keys) } else { clients };
+        if names.len() as u64 > max {
+            let problem = format!("too many names ({}) for {max} {field}", names.len());
+            return invalid(path!["names", field], problem, format!("allowed: up to {max}"));
         }
-        let is_bad = |name: &String| name.trim().is_empty() || name.chars().count() > bounds::CALLED;
+        let is_bad = |name: &String| name.trim().is_empty() || name.chars().count() > limits::MAX_DISPLAY_NAME_CHARS;
         if let Some(index) = names.iter().position(is_bad) {
-            let help = format!("allowed: 1 to {} characters", bounds::CALLED);
-            return complain(path!["names", field, index], "nobody can be called that", help);
+            let help = format!("allowed: 1 to {} characters", limits::MAX_DISPLAY_NAME_CHARS);
+            return invalid(path!["names", field, index], "display name is empty or too long", help);
         }
     }
     if workload.start_ms >= scenario.timing.duration_ms {
         let help = format!("allowed: below `timing.duration_ms`, which is {}", scenario.timing.duration_ms);
-        return complain(at("start_ms"), "clients would start after the run's end", help);
+        return invalid(at("start_ms"), "the workload starts after the end of the run", help);
     }
     Ok(())
 }
 
-fn check_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) -> Checked {
+fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) -> ValidationResult {
     let at = |field| path!["nemesis", field];
     if !(1..=1000).contains(&nemesis.faults) {
-        let problem = format!("{} faults are out of range", nemesis.faults);
-        return complain(at("faults"), problem, "allowed: 1 to 1000; leave `[nemesis]` out for none");
+        let problem = format!("number of faults ({}) is out of range", nemesis.faults);
+        return invalid(at("faults"), problem, "allowed: 1 to 1000; omit `[nemesis]` to generate no faults");
     }
     if nemesis.until_ms > duration_ms {
         let help = format!("allowed: up to `timing.duration_ms`, which is {duration_ms}");
-        return complain(at("until_ms"), "faults would outlast the run", help);
+        return invalid(at("until_ms"), "faults would continue after the end of the run", help);
     }
     if nemesis.failover_ms > duration_ms - nemesis.until_ms {
         let help =
             format!("allowed: up to `timing.duration_ms` - `until_ms`, which is {}", duration_ms - nemesis.until_ms);
-        return complain(at("failover_ms"), "the isolation of the leader would outlast the run", help);
+        return invalid(at("failover_ms"), "the leader would remain isolated after the end of the run", help);
     }
     if nemesis.min_ms == 0 || nemesis.min_ms > nemesis.max_ms {
         let help = format!("allowed: 1 to `max_ms`, which is {}", nemesis.max_ms);
-        return complain(at("min_ms"), format!("a shortest fault of {} ms", nemesis.min_ms), help);
+        return invalid(at("min_ms"), format!("minimum fault duration ({} ms) is out of range", nemesis.min_ms), help);
     }
     let window = nemesis.until_ms.saturating_sub(nemesis.start_ms);
     if nemesis.max_ms > window {
-        let problem = format!("a fault of {} ms does not fit", nemesis.max_ms);
-        return complain(at("max_ms"), problem, format!("allowed: up to `until_ms` - `start_ms`, which is {window}"));
+        let problem = format!("maximum fault duration ({} ms) exceeds the fault window", nemesis.max_ms);
+        return invalid(at("max_ms"), problem, format!("allowed: up to `until_ms` - `start_ms`, which is {window}"));
     }
-    if let Err((field, problem, help)) = nemesis.ranges.check(window) {
-        return complain(path!["nemesis", "ranges", field], problem, help);
+    if let Err((field, problem, help)) = nemesis.ranges.validate(window) {
+        return invalid(path!["nemesis", "ranges", field], problem, help);
     }
-    for (field, percent) in [("aimed_percent", nemesis.aimed_percent), ("joined_percent", nemesis.joined_percent)] {
+    for (field, percent) in
+        [("triggered_percent", nemesis.triggered_percent), ("correlated_percent", nemesis.correlated_percent)]
+    {
         if percent > 100 {
-            return complain(at(field), format!("{percent} % of the faults"), "allowed: 0 to 100");
+            return invalid(at(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
         }
     }
     let possible = Nemesis::possible_kinds(topology);
     for (index, kind) in nemesis.kinds.iter().enumerate() {
         if !possible.contains(&kind.as_str()) {
-            let problem = format!("no fault `{kind}` can be generated here");
-            return complain(path!["nemesis", "kinds", index], problem, allowed(kind, possible));
+            let problem = format!("cannot generate fault `{kind}` for this topology");
+            return invalid(path!["nemesis", "kinds", index], problem, allowed_names_help(kind, possible));
         }
     }
     if possible.is_empty() {
-        return complain(path!["nemesis"], "one node alone has no links to break", "leave `[nemesis]` out");
+        return invalid(path!["nemesis"], "cannot generate faults for a single node", "remove `[nemesis]`");
     }
     Ok(())
 }
 
-fn expected(system: &str, expectation: &Expectation, sites: &[Site]) -> Checked {
+fn validate_expectation(system: &str, expectation: &Expectation, sites: &[Site]) -> ValidationResult {
     if let Some(tolerance) = &expectation.tolerate {
         let at = |field: &'static str| path!["expect", system.to_string(), "tolerate", field];
-        let shares = [
+        let percentages = [
             ("unavailable_percent", tolerance.unavailable_percent),
             ("inconclusive_percent", tolerance.inconclusive_percent),
         ];
-        if let Some((field, percent)) = shares.into_iter().find(|(_, percent)| *percent > 100) {
-            return complain(at(field), format!("{percent} % of the seeds is out of range"), "allowed: 0 to 100");
+        if let Some((field, percent)) = percentages.into_iter().find(|(_, percent)| *percent > 100) {
+            return invalid(at(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
         }
     }
     for (index, bound) in expectation.availability.iter().enumerate() {
         let at = |field: &'static str| path!["expect", system.to_string(), "availability", index, field];
-        let homes: Vec<&str> = sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
-        if !homes.contains(&bound.site.as_str()) {
-            let problem = format!("there is no site `{}` with clients", bound.site);
-            return complain(at("site"), problem, allowed(&bound.site, homes));
+        let client_sites: Vec<&str> =
+            sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
+        if !client_sites.contains(&bound.site.as_str()) {
+            let problem = format!("site `{}` does not exist or has no clients", bound.site);
+            return invalid(at("site"), problem, allowed_names_help(&bound.site, client_sites));
         }
-        for (field, share) in [("at_least", bound.at_least), ("at_most", bound.at_most)] {
-            if share.is_some_and(|share| !(0.0..=1.0).contains(&share)) {
-                return complain(at(field), "it is no share", "allowed: 0.0 to 1.0");
+        for (field, fraction) in [("at_least", bound.at_least), ("at_most", bound.at_most)] {
+            if fraction.is_some_and(|fraction| !(0.0..=1.0).contains(&fraction)) {
+                return invalid(at(field), "availability is out of range", "allowed: 0.0 to 1.0");
             }
         }
         match (bound.at_least, bound.at_most) {
-            (None, None) => return complain(at("site"), "it bounds nothing", "give `at_least`, `at_most` or both"),
-            (Some(least), Some(most)) if least > most => {
-                let help = format!("allowed: {least} (`at_least`) to 1.0");
-                return complain(at("at_most"), "no share is that high and that low", help);
+            (None, None) => {
+                return invalid(at("site"), "availability bound has no limits", "set `at_least`, `at_most` or both");
+            }
+            (Some(min), Some(max)) if min > max => {
+                let help = format!("allowed: {min} (`at_least`) to 1.0");
+                return invalid(at("at_most"), "`at_most` is less than `at_least`", help);
             }
             _ => {}
         }
@@ -400,18 +429,17 @@ fn expected(system: &str, expectation: &Expectation, sites: &[Site]) -> Checked 
     Ok(())
 }
 
-fn explicit(explicit: &Explicit, scenario: &Scenario, topology: &Topology) -> Checked {
+fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Topology) -> ValidationResult {
     let duration_ms = scenario.timing.duration_ms;
-    faults(&explicit.schedule, topology, duration_ms).or_else(|error| {
-        complain(path!["explicit", "schedule", error.fault, error.field], error.problem, error.help)
-    })?;
+    validate_schedule(&explicit.schedule, topology, duration_ms)
+        .or_else(|error| invalid(path!["explicit", "schedule", error.fault, error.field], error.problem, error.help))?;
     let sizes = [
-        ("script", explicit.script.len(), bounds::OPERATIONS as usize),
-        ("message_faults", explicit.message_faults.as_ref().map_or(0, Vec::len), bounds::MESSAGE_FAULTS),
+        ("script", explicit.script.len(), limits::MAX_OPERATIONS as usize),
+        ("message_faults", explicit.message_faults.as_ref().map_or(0, Vec::len), limits::MAX_MESSAGE_FAULTS),
     ];
-    for (field, size, most) in sizes {
-        if size > most {
-            return complain(path!["explicit", field], format!("{size} rows are too many"), format!("allowed: {most}"));
+    for (field, size, max) in sizes {
+        if size > max {
+            return invalid(path!["explicit", field], format!("too many rows ({size})"), format!("allowed: {max}"));
         }
     }
     let clients = scenario.client_sites().len();
@@ -420,31 +448,31 @@ fn explicit(explicit: &Explicit, scenario: &Scenario, topology: &Topology) -> Ch
     for (index, op) in explicit.script.iter().enumerate() {
         let at = || path!["explicit", "script", index];
         if op.client as usize >= clients {
-            let problem = format!("there is no client {}", op.client);
-            return complain(at(), problem, format!("allowed: 0 to {}", clients - 1));
+            let problem = format!("unknown client {}", op.client);
+            return invalid(at(), problem, format!("allowed: 0 to {}", clients - 1));
         }
         if op.at_us >= duration_ms * 1000 {
             let help = format!("allowed: below {} microseconds", duration_ms * 1000);
-            return complain(at(), "it is planned after the run's end", help);
+            return invalid(at(), "operation is scheduled after the end of the run", help);
         }
         if last.is_some_and(|(id, at_us)| op.id <= id || op.at_us < at_us) {
-            return complain(at(), "it is out of order", "allowed: ascending ids with ascending times");
+            return invalid(at(), "operation is out of order", "IDs must increase and times must not decrease");
         }
         last = Some((op.id, op.at_us));
-        if let Some(value) = op.op.written().filter(|value| !(1..SCRIPT_VALUES_END).contains(value)) {
-            let help = format!("allowed: 1 to {}; larger ones are kept for probes", SCRIPT_VALUES_END - 1);
-            return complain(at(), format!("the value {value} is out of range"), help);
+        if let Some(value) = op.op.written_value().filter(|value| !(1..SCRIPT_VALUES_END).contains(value)) {
+            let help = format!("allowed: 1 to {}; larger values are reserved for probes", SCRIPT_VALUES_END - 1);
+            return invalid(at(), format!("the value {value} is out of range"), help);
         }
-        if let Some(value) = op.op.written().filter(|value| !written.insert(*value)) {
-            let help = "write each value once: that is how a read tells which write it saw";
-            return complain(at(), format!("the value {value} is written twice"), help);
+        if let Some(value) = op.op.written_value().filter(|value| !written.insert(*value)) {
+            let help = "written values must be unique so that each read identifies the write that it observed";
+            return invalid(at(), format!("the value {value} is written twice"), help);
         }
     }
     let verdicts = ["pass", "violation", "inconclusive"];
     let verdict = explicit.verdict.verdict.as_str();
     if !verdicts.contains(&verdict) {
-        let help = allowed(verdict, verdicts.to_vec());
-        return complain(path!["explicit", "verdict", "verdict"], format!("`{verdict}` is no verdict"), help);
+        let help = allowed_names_help(verdict, verdicts.to_vec());
+        return invalid(path!["explicit", "verdict", "verdict"], format!("unknown verdict `{verdict}`"), help);
     }
     Ok(())
 }

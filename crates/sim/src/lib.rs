@@ -1,11 +1,11 @@
-//! The simulator of schism: hosts, links, disks and clocks, and the faults that act on them.
+//! The schism simulator: hosts, links, disks, clocks and fault injection.
 //!
-//! Depend on the `schism` crate, which re-exports what a test needs. From the top:
+//! Tests should depend on the `schism` crate, which re-exports what they need. The modules, from the top layer down:
 //!
-//! * [`sim`]: the executors, on turmoil and event-driven.
+//! * [`sim`]: the turmoil-based and event-driven executors.
 //! * [`net`]: sockets with tokio's interface.
-//! * [`host`]: network, clock, disk and randomness of one node.
-//! * [`fault`]: faults as data.
+//! * [`host`]: the network, clock, disk and randomness of one node.
+//! * [`fault`]: fault definitions and schedules.
 
 pub mod fault;
 pub mod host;

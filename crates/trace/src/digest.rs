@@ -1,15 +1,14 @@
-//! A pinned hash over a pinned encoding.
+//! Digests: a stable hash of a stable encoding.
 //!
-//! Encoding: postcard 1.x wire format. Hash: XXH3-128. Both are specified and stable, so a digest
-//! recorded today compares with one made by another build. `Debug` output, pointers and wall-clock
-//! times never enter.
+//! Values are encoded in the postcard 1.x wire format and hashed with XXH3-128. Both have stable specifications, so
+//! digests are comparable across builds. `Debug` output, pointers and wall-clock times are never hashed.
 
 use super::encoding;
 use serde::{Serialize, de};
 use std::fmt;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The digest of something, shown as 32 hexadecimal digits.
+/// A 128-bit digest, displayed as 32 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub u128);
 
@@ -35,7 +34,7 @@ impl<'de> de::Deserialize<'de> for Digest {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = <std::borrow::Cow<'de, str>>::deserialize(deserializer)?;
         if text.len() != 32 {
-            return Err(de::Error::custom("a digest has 32 hexadecimal digits"));
+            return Err(de::Error::custom("expected a digest of 32 hexadecimal digits"));
         }
         u128::from_str_radix(&text, 16).map(Digest).map_err(de::Error::custom)
     }
@@ -44,21 +43,24 @@ impl<'de> de::Deserialize<'de> for Digest {
 /// Accumulates values into a [`Digest`].
 pub struct Hasher {
     hash: Xxh3,
-    /// What was added and is not hashed yet: many short pieces cost more than a long one.
+    /// Bytes that have not been hashed yet. Hashing one large chunk is faster than hashing many small ones.
     pending: Vec<u8>,
 }
 
-/// Pending bytes that are worth hashing.
-const PIECE: usize = 4096;
+/// The number of pending bytes that triggers a hash update.
+const CHUNK_BYTES: usize = 4096;
 
 impl Default for Hasher {
     fn default() -> Self {
-        Hasher { hash: Xxh3::new(), pending: Vec::with_capacity(2 * PIECE) }
+        Hasher { hash: Xxh3::new(), pending: Vec::with_capacity(2 * CHUNK_BYTES) }
     }
 }
 
 impl Hasher {
-    /// Adds a value in its postcard encoding, framed by its length so that sequences cannot collide.
+    /// Adds the postcard encoding of `value`, prefixed with its length so that different sequences cannot collide.
+    ///
+    /// # Panics
+    /// Panics if postcard cannot encode `value`.
     pub fn add<T: Serialize + ?Sized>(&mut self, value: &T) {
         let length_at = self.pending.len();
         let value_at = length_at + size_of::<u64>();
@@ -66,13 +68,13 @@ impl Hasher {
         self.pending = encoding::append(value, std::mem::take(&mut self.pending));
         let length = (self.pending.len() - value_at) as u64;
         self.pending[length_at..value_at].copy_from_slice(&length.to_le_bytes());
-        if self.pending.len() >= PIECE {
+        if self.pending.len() >= CHUNK_BYTES {
             self.hash.update(&self.pending);
             self.pending.clear();
         }
     }
 
-    /// The digest of everything added so far.
+    /// Returns the digest of all values added so far.
     pub fn finish(&self) -> Digest {
         let mut hash = self.hash.clone();
         hash.update(&self.pending);
@@ -80,8 +82,11 @@ impl Hasher {
     }
 }
 
-/// The digest of a single value.
-pub fn of<T: Serialize + ?Sized>(value: &T) -> Digest {
+/// Returns the digest of a single value.
+///
+/// # Panics
+/// Panics if postcard cannot encode `value`.
+pub fn compute<T: Serialize + ?Sized>(value: &T) -> Digest {
     let mut hasher = Hasher::default();
     hasher.add(value);
     hasher.finish()
@@ -92,8 +97,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_digest_is_pinned_and_framed() {
-        assert_eq!(of(&(1u32, "a")).to_string(), "3790961cd1b9fbc05fe57858c0cebe95");
+    fn digest_is_stable_and_length_prefixed() {
+        assert_eq!(compute(&(1u32, "a")).to_string(), "3790961cd1b9fbc05fe57858c0cebe95");
         let mut split = Hasher::default();
         split.add("ab");
         split.add("c");
@@ -105,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_digest_round_trips_through_text() {
-        let digest = of("x");
+        let digest = compute("x");
         let text = serde_json::to_string(&digest).unwrap();
         assert_eq!(serde_json::from_str::<Digest>(&text).unwrap(), digest);
         assert!(serde_json::from_str::<Digest>("\"12\"").is_err());

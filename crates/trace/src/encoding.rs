@@ -1,4 +1,4 @@
-//! Postcard's encoding, into buffers that need not grow byte by byte.
+//! Postcard encoding into preallocated buffers.
 
 use crate::rng;
 use postcard::ser_flavors::Flavor;
@@ -6,11 +6,11 @@ use serde::Serialize;
 use std::cell::Cell;
 
 thread_local! {
-    /// What [`hash`] encodes into: it is called too often to allocate.
+    /// A reusable buffer for [`hash`], which is too hot to allocate.
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// Takes what postcard encodes. Its own flavors start without capacity, or add one byte at a time.
+/// A postcard output buffer. Postcard's own flavors start without capacity or append one byte at a time.
 struct Buffer(Vec<u8>);
 
 impl Flavor for Buffer {
@@ -37,26 +37,26 @@ impl Flavor for Buffer {
     }
 }
 
-/// `bytes` with the encoding of `value` at its end.
+/// Appends the encoding of `value` to `bytes` and returns the buffer.
 ///
 /// # Panics
-/// If postcard cannot encode it: it is a sequence of unknown length, or flattened.
+/// Panics if postcard cannot encode `value`, such as a sequence of unknown length or a flattened struct.
 pub fn append<T: Serialize + ?Sized>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
     postcard::serialize_with_flavor(value, Buffer(bytes)).expect("postcard encodes plain data")
 }
 
-/// The encoding of a value that is soon gone: it may take more memory than it needs.
+/// Encodes `value` into a new buffer. The buffer may have spare capacity, so it is best suited to short-lived data.
 ///
 /// # Panics
-/// As [`append`].
+/// Panics if postcard cannot encode `value`. See [`append`].
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     append(value, Vec::with_capacity(128))
 }
 
-/// The hash of a value's encoding: equal for equal values, and different for different ones.
+/// Returns a 64-bit hash of the encoding of `value`.
 ///
 /// # Panics
-/// As [`append`].
+/// Panics if postcard cannot encode `value`. See [`append`].
 pub fn hash<T: Serialize + ?Sized>(value: &T) -> u64 {
     let mut scratch = SCRATCH.take();
     scratch.clear();

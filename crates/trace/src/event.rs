@@ -1,16 +1,16 @@
-//! What can happen in a run.
+//! Trace events.
 
 use super::{HostId, HostSet};
-use crate::kv::{Key, Tag};
+use crate::kv::{Key, RequestId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Identifies a message: its sender and the sender's count, which goes on across restarts.
+/// A message identifier: the sender and a per-sender counter that persists across restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MessageId {
-    /// The host that sent it.
+    /// The sender.
     pub host: HostId,
-    /// The sender's message count, from 1.
+    /// The sender's message counter, starting at 1.
     pub number: u32,
 }
 
@@ -20,7 +20,8 @@ impl fmt::Display for MessageId {
     }
 }
 
-/// The kind of a frame's content, for faults and pictures. A reply's kind is that of its request with `Reply` appended.
+/// The kind of a message, used by fault filters and diagrams. A reply's kind is that of its request with the suffix
+/// `Reply`.
 #[derive(
     Debug,
     Clone,
@@ -38,43 +39,43 @@ impl fmt::Display for MessageId {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum MessageKind {
-    /// A client's request to a node, or one node passing a client's command to another.
+    /// A client request, or a client command forwarded between nodes.
     Request,
-    /// Its answer.
+    /// The reply to a `Request`.
     RequestReply,
-    /// Raft: replicate entries, or a heartbeat (Raft paper, figure 2).
+    /// Raft's AppendEntries RPC, which replicates entries or serves as a heartbeat (Raft paper, figure 2).
     AppendEntries,
-    /// Its answer.
+    /// The reply to `AppendEntries`.
     AppendEntriesReply,
-    /// Raft: a candidate asks for a vote.
+    /// Raft's RequestVote RPC.
     Vote,
-    /// Its answer.
+    /// The reply to `Vote`.
     VoteReply,
-    /// Raft: a chunk of a snapshot.
+    /// Raft's InstallSnapshot RPC, which carries one chunk of a snapshot.
     InstallSnapshot,
-    /// Its answer.
+    /// The reply to `InstallSnapshot`.
     InstallSnapshotReply,
-    /// A sign of life between primaries.
+    /// A heartbeat between primaries.
     Heartbeat,
-    /// Its answer.
+    /// The reply to a `Heartbeat`.
     HeartbeatReply,
     /// An update from a primary to a backup or to another site.
     Replicate,
-    /// Its answer.
+    /// The reply to `Replicate`.
     ReplicateReply,
     /// A full exchange of state between replicas.
     AntiEntropy,
-    /// Its answer.
+    /// The reply to `AntiEntropy`.
     AntiEntropyReply,
-    /// Anything else a system sends.
+    /// Any other message.
     Other,
-    /// Its answer.
+    /// The reply to `Other`.
     OtherReply,
-    /// A piece of a byte stream between two hosts, whatever protocol it carries.
+    /// A segment of a byte stream between two hosts, regardless of the protocol.
     Segment,
-    /// An administrator's request to change the members.
+    /// An administrator's request to change the membership.
     Members,
-    /// Its answer.
+    /// The reply to `Members`.
     MembersReply,
 }
 
@@ -82,7 +83,7 @@ impl MessageKind {
     /// Every kind, in declaration order.
     pub const ALL: &'static [MessageKind] = <MessageKind as strum::VariantArray>::VARIANTS;
 
-    /// The kind of this request's answer; for a reply, its own kind.
+    /// Returns the kind of the reply to this request, or `self` if it has no separate reply kind.
     pub fn reply(self) -> MessageKind {
         use MessageKind::*;
         match self {
@@ -99,7 +100,7 @@ impl MessageKind {
         }
     }
 
-    /// The name used in scenario files.
+    /// Returns the name used in scenario files.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -111,17 +112,17 @@ impl fmt::Display for MessageKind {
     }
 }
 
-/// Why a frame never reached its receiver's handler.
+/// The reason why a message was not delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DropReason {
-    /// The chaos layer lost it.
+    /// Random message loss.
     Loss,
-    /// The link was cut in this direction, or was cut while the frame was under way.
-    Cut,
-    /// The connection it was written to had lost an earlier frame, or was closed before it arrived.
+    /// The link was partitioned in this direction when the message was sent or while it was in flight.
+    Partition,
+    /// The connection had lost an earlier message, or was closed before this one arrived.
     Connection,
-    /// Its sender or its receiver died first.
+    /// The sender or the receiver crashed before delivery.
     Crash,
 }
 
@@ -130,7 +131,7 @@ pub enum DropReason {
 pub struct LogPosition {
     /// The term of the leader that created the entry.
     pub term: u64,
-    /// That leader.
+    /// The leader that created the entry.
     pub leader: HostId,
     /// The entry's index in the log.
     pub index: u64,
@@ -142,37 +143,37 @@ impl fmt::Display for LogPosition {
     }
 }
 
-/// What a node believes itself to be.
+/// The role that a node believes it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Accepts and acknowledges operations on its own authority.
-    Primary,
-    /// Asks to become primary.
+    /// The node accepts and acknowledges operations on its own authority.
+    Leader,
+    /// The node is campaigning to become leader.
     Candidate,
-    /// Neither.
-    Backup,
+    /// The node is neither leader nor candidate.
+    Follower,
 }
 
-/// What a node asks of its storage.
+/// The kind of item that a node reads from its storage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Kept {
-    /// Its vote.
+pub enum StorageItem {
+    /// The node's vote.
     Vote,
-    /// An entry of its log.
+    /// A log entry.
     Entry,
-    /// The members as of its state or of a snapshot.
+    /// The membership of the state machine or of a snapshot.
     Members,
 }
 
-/// The part of the key space that a role is about.
+/// The part of the key space to which a role applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Scope {
+pub enum KeyScope {
     /// All keys.
     All,
-    /// The keys of one shard (in dual-primary: the keys whose home is the site of this index).
+    /// The keys of one shard. In dual-primary, these are the keys whose home site has this index.
     Shard(u16),
 }
 
@@ -181,122 +182,122 @@ pub enum Scope {
 pub struct Event {
     /// Simulated time since the start of the run, in nanoseconds.
     pub t_ns: u64,
-    /// Where it happened.
+    /// The host on which the event occurred.
     pub host: HostId,
-    /// Count of this host's events, going on across restarts.
+    /// The per-host sequence number, which persists across restarts.
     pub seq: u32,
-    /// What happened.
-    pub what: What,
+    /// The kind of event and its payload.
+    pub kind: EventKind,
 }
 
-/// The kinds of event.
+/// The kind and payload of a trace event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum What {
-    /// This host sent a frame.
+pub enum EventKind {
+    /// The host sent a message.
     Send {
         /// The receiver.
         to: HostId,
-        /// The frame.
+        /// The message ID.
         message: MessageId,
-        /// What it carries.
+        /// The message kind.
         class: MessageKind,
-        /// The message being handled or answered when it was sent, if any.
+        /// The message that the host was handling or replying to, if any.
         cause: Option<MessageId>,
-        /// Hash of its payload.
+        /// The hash of the payload.
         payload: u64,
     },
-    /// This host's handler, or the caller waiting for a reply, got a frame; a handler gets it twice if
-    /// it was duplicated.
+    /// A message was delivered to a handler or to a caller awaiting a reply. A handler receives a duplicated message
+    /// twice.
     Deliver {
         /// The sender.
         from: HostId,
-        /// The frame.
+        /// The message ID.
         message: MessageId,
-        /// What it carries.
+        /// The message kind.
         class: MessageKind,
     },
-    /// A reply reached this host after its caller had stopped waiting, or a second time, and was discarded.
+    /// The host discarded a reply that was a duplicate or that arrived after the caller had stopped waiting.
     Discard {
         /// The sender.
         from: HostId,
-        /// The frame.
+        /// The message ID.
         message: MessageId,
-        /// What it carries.
+        /// The message kind.
         class: MessageKind,
     },
-    /// A frame this host sent will never arrive.
+    /// A message sent by this host was dropped.
     Drop {
-        /// The receiver it will not reach.
+        /// The intended receiver.
         to: HostId,
-        /// The frame.
+        /// The message ID.
         message: MessageId,
-        /// What it carries.
+        /// The message kind.
         class: MessageKind,
-        /// Why.
+        /// The reason for the drop.
         reason: DropReason,
     },
-    /// The chaos layer delays a frame this host sent, so that later ones may overtake it.
+    /// A message sent by this host was delayed, so later messages may overtake it.
     Delay {
         /// The receiver.
         to: HostId,
-        /// The frame.
+        /// The message ID.
         message: MessageId,
-        /// Extra time before it leaves, in nanoseconds.
+        /// The extra delay, in nanoseconds.
         by_ns: u64,
     },
-    /// A frame this host sent is held back until its link is released.
+    /// A message sent by this host is held until its link is released.
     Hold {
         /// The receiver.
         to: HostId,
-        /// The frame.
+        /// The message ID.
         message: MessageId,
     },
-    /// The chaos layer will deliver a frame this host sent a second time.
+    /// A message sent by this host will be delivered twice.
     Duplicate {
         /// The receiver.
         to: HostId,
-        /// The frame.
+        /// The message ID.
         message: MessageId,
-        /// Extra time before the second copy leaves, in nanoseconds.
+        /// The extra delay of the second copy, in nanoseconds.
         by_ns: u64,
     },
-    /// A fault begins (on the world).
+    /// A fault started. Recorded on [`HostId::WORLD`].
     FaultBegin {
-        /// Its index in the schedule.
+        /// The fault's index in the schedule.
         fault: u32,
-        /// The host that a target named by role resolved to, if any.
+        /// The host to which the fault's role target resolved, if any.
         resolved: Option<HostId>,
     },
-    /// A fault ends (on the world).
+    /// A fault ended. Recorded on [`HostId::WORLD`].
     FaultEnd {
-        /// Its index in the schedule.
+        /// The fault's index in the schedule.
         fault: u32,
     },
-    /// A Raft node saved a vote: `committed` when a quorum is known to have granted it.
+    /// A Raft node saved a vote.
     Vote {
-        /// The term voted in.
+        /// The term of the vote.
         term: u64,
-        /// The candidate voted for.
+        /// The candidate that received the vote.
         candidate: HostId,
         /// Whether the vote is known to be granted by a quorum.
         committed: bool,
     },
     /// A log entry was appended.
     Append {
-        /// Where.
+        /// The position of the entry.
         at: LogPosition,
-        /// Hash of its payload.
+        /// The hash of the payload.
         payload: u64,
-        /// The client's command that it carries, if it carries one and the system can tell.
-        command: Option<Tag>,
+        /// The client command in the entry, if there is one and the system can identify it.
+        command: Option<RequestId>,
     },
-    /// The log was truncated from this index on, inclusive.
+    /// A suffix of the log was removed.
     Truncate {
         /// The first index removed.
         from: u64,
     },
-    /// The log was purged up to this position, inclusive (it is covered by a snapshot).
+    /// A prefix of the log was removed because a snapshot covers it.
     Purge {
         /// The last position removed.
         upto: LogPosition,
@@ -308,199 +309,201 @@ pub enum What {
     },
     /// A log entry was applied to the state machine.
     ApplyEntry {
-        /// Its position.
+        /// The position of the entry.
         at: LogPosition,
-        /// Hash of its payload.
+        /// The hash of the payload.
         payload: u64,
-        /// The client's command that it carries, if it carries one and the system can tell.
-        command: Option<Tag>,
+        /// The client command in the entry, if there is one and the system can identify it.
+        command: Option<RequestId>,
     },
     /// A command took effect in this node's store, directly or by replication.
     Apply {
-        /// The command.
-        tag: Tag,
-        /// The key it touched.
+        /// The request ID of the command.
+        request_id: RequestId,
+        /// The key that the command accessed.
         key: Key,
-        /// The log entry through which it took effect; none in a system without a log.
+        /// The log entry that carried the command, or `None` if the system has no log.
         entry: Option<LogPosition>,
     },
-    /// This node, acting as primary, acknowledged a command to its caller.
+    /// The node, acting as leader, acknowledged a command.
     Acknowledge {
-        /// The command.
-        tag: Tag,
-        /// The key it touched.
+        /// The request ID of the command.
+        request_id: RequestId,
+        /// The key that the command accessed.
         key: Key,
-        /// The term or epoch in which it acted.
+        /// The node's term or epoch.
         term: u64,
     },
-    /// A snapshot of the state up to this position was built here.
+    /// The node built a snapshot.
     SnapshotBuilt {
-        /// The last position it covers.
+        /// The last position that the snapshot covers.
         upto: Option<LogPosition>,
-        /// Hash of its content, where that is the same on every node.
+        /// The hash of the content, if it is comparable across nodes.
         payload: Option<u64>,
     },
     /// A snapshot received from another node replaced the state.
     SnapshotInstalled {
-        /// The last position it covers.
+        /// The last position that the snapshot covers.
         upto: Option<LogPosition>,
-        /// Hash of its content.
+        /// The hash of the content.
         payload: u64,
     },
     /// Writes became durable.
     Sync {
-        /// Count of writes that this made durable.
+        /// The number of writes that became durable.
         writes: u32,
     },
     /// The node changed its role.
     Role {
         /// The new role.
         role: Role,
-        /// The keys it is about.
-        scope: Scope,
+        /// The keys to which the role applies.
+        scope: KeyScope,
         /// The term or epoch.
         term: u64,
     },
-    /// The process was killed.
+    /// The process crashed.
     Crash,
-    /// The process started (again).
+    /// The process started or restarted.
     Start,
-    /// The process stopped running (as if by SIGSTOP).
+    /// The process was paused, as if by SIGSTOP.
     Pause,
-    /// The process runs again.
+    /// The process resumed.
     Resume,
     /// A client invoked an operation.
     Invoke {
-        /// The operation's id in the script.
+        /// The operation ID in the script.
         operation: u32,
         /// The client.
         client: u32,
-        /// The command's identity.
-        tag: Tag,
+        /// The request ID of the command.
+        request_id: RequestId,
     },
-    /// A client on this machine asks its node for a value.
+    /// A co-located client requested a value from its node.
     Ask {
-        /// The command's identity.
-        tag: Tag,
+        /// The request ID of the command.
+        request_id: RequestId,
         /// The key.
         key: Key,
     },
     /// The operation was acknowledged.
     Ok {
-        /// The operation's id in the script.
+        /// The operation ID in the script.
         operation: u32,
-        /// Hash of the outcome.
+        /// The hash of the outcome.
         outcome: u64,
     },
     /// The operation definitely did not take effect.
     Fail {
-        /// The operation's id in the script.
+        /// The operation ID in the script.
         operation: u32,
     },
     /// The operation's outcome is unknown.
     Info {
-        /// The operation's id in the script.
+        /// The operation ID in the script.
         operation: u32,
     },
     /// A node's final state, read at the end of the run.
     Final {
-        /// Hash of its key-value map.
+        /// The hash of the node's key-value map.
         state: u64,
     },
     /// The disk lost power.
     PowerOff {
-        /// How many writes were not synced, and are lost or torn.
+        /// The number of unsynced writes, which were lost or torn.
         lost: u32,
     },
-    /// A starting process found its state machine on disk, with every entry up to here applied.
+    /// A starting process recovered its state machine from disk.
     Restored {
-        /// The last position applied; none if nothing ever was.
+        /// The last applied position, or `None` if no entry was ever applied.
         upto: Option<LogPosition>,
     },
-    /// A starting process found its log on disk.
+    /// A starting process recovered its log from disk.
     FoundLog {
-        /// Its last position, purged or not; none if nothing was ever appended.
+        /// The last position, including purged entries, or `None` if no entry was ever appended.
         last: Option<LogPosition>,
     },
-    /// If the power went now, the next process of this node would find this vote and this log on its disk.
+    /// The vote and log that the node would recover if it lost power now.
     SurvivingLog {
-        /// The term of the vote; 0 if there is none.
+        /// The term of the vote, or 0 if there is none.
         term: u64,
-        /// For whom it is; the world if for nobody.
+        /// The candidate that received the vote, or [`HostId::WORLD`] if there is none.
         candidate: HostId,
-        /// The last position of the log, purged or not.
+        /// The last position of the log, including purged entries.
         last: Option<LogPosition>,
     },
-    /// And this state machine.
+    /// The state machine that the node would recover if it lost power now.
     SurvivingState {
-        /// The index up to which the log before it is purged; 0 if it is whole.
+        /// The last purged log index, or 0 if the log is complete.
         purged: u64,
-        /// The index up to which entries were applied.
+        /// The last applied index.
         applied: u64,
-        /// Hash of the state, which is the same on every node that has applied as much; of the store without the members if
-        /// `applied` is 0.
+        /// The hash of the state, which is equal on all nodes with the same applied index. If `applied` is 0, the hash
+        /// excludes the membership.
         state: u64,
     },
-    /// This node promises to grant no other node a lease for a while.
+    /// The node granted a lease, and will not grant one to another node until it expires.
     Lease {
-        /// The node that gets it. The world: nobody, since the process has just started and may have granted one before.
+        /// The lease holder. [`HostId::WORLD`] means an unknown holder: the process has just started and may have
+        /// granted a lease before.
         to: HostId,
-        /// That node's term or epoch.
+        /// The holder's term or epoch.
         term: u64,
-        /// Whether somebody has asked for it, the node itself perhaps. Else the holder's messages prolong it, or it is given up.
+        /// Whether a node, possibly the grantor itself, requested the lease. Otherwise the lease is being renewed by
+        /// the holder's messages, or released.
         requested: bool,
-        /// Now, by the grantor's clock, in nanoseconds.
+        /// The current time on the grantor's clock, in nanoseconds.
         local_ns: u64,
-        /// When it ends, by the same clock.
+        /// The expiry time on the grantor's clock, in nanoseconds.
         until_ns: u64,
     },
-    /// The process panicked. It is killed a moment later.
+    /// The process panicked. A `Crash` event follows.
     Panic,
     /// The entry appended just before this event changes the membership.
     Members {
         /// The entry's position.
         at: LogPosition,
-        /// The nodes that vote.
+        /// The voters.
         voters: HostSet,
-        /// While two configurations hold, the voters of the other (Raft paper, section 6).
+        /// The voters of the other configuration during joint consensus (Raft paper, section 6).
         joint: HostSet,
         /// The nodes that receive entries and do not vote.
         learners: HostSet,
     },
-    /// The node's storage returned something else than it was told.
+    /// The node's storage returned an item that differs from the one stored.
     Misread {
-        /// What it was asked for.
-        kept: Kept,
-        /// What it returned, if anything. Of a vote the index means nothing.
+        /// The kind of item that was read.
+        kept: StorageItem,
+        /// The position of the returned item, if any. The index is meaningless for a vote.
         found: Option<LogPosition>,
-        /// What it had been told.
-        told: LogPosition,
+        /// The position of the stored item.
+        expected: LogPosition,
     },
-    /// The state of this node with all updates up to this one. Systems without a log tell it now and then.
+    /// A hash of the node's state, reported periodically by systems that have no log.
     State {
-        /// The last update.
+        /// The last update included in the state.
         at: LogPosition,
-        /// Hash of the state, which is the same on every node that has the same updates.
+        /// The hash of the state, which is equal on all nodes with the same updates.
         state: u64,
     },
-    /// This node counts on the lease that another one has granted it.
+    /// The node relies on a lease granted by another node.
     Leased {
         /// The grantor.
         by: HostId,
-        /// Now, by this node's clock, in nanoseconds.
+        /// The current time on the holder's clock, in nanoseconds.
         local_ns: u64,
-        /// Until when it counts on it, by the same clock.
+        /// The time until which the holder relies on the lease, on its own clock, in nanoseconds.
         until_ns: u64,
     },
-    /// The version of a key that this node has on its disk, or answers a client with. Systems in which every node serves tell it.
+    /// The version of a key that the node persisted or returned to a client. Reported by leaderless systems.
     Version {
         /// The key.
         key: Key,
-        /// Versions of a key are ordered by this, from 1, and then by their writers; 0: it has none.
+        /// The version number, starting at 1, or 0 if the key has no version. Ties are broken by `writer`.
         counter: u64,
-        /// The command that wrote it.
-        writer: Tag,
-        /// Whether the node answers a client with it, and so says that a majority has it, or a newer one.
+        /// The command that wrote the version.
+        writer: RequestId,
+        /// Whether the node returned the version to a client, implying that a majority has this version or a newer one.
         answers: bool,
     },
 }

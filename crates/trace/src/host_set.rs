@@ -10,45 +10,45 @@ use std::fmt;
 pub struct HostSet(u64);
 
 impl HostSet {
-    /// No host.
+    /// The empty set.
     pub const EMPTY: HostSet = HostSet(0);
 
-    /// The set of one host.
-    pub fn one(host: HostId) -> HostSet {
+    /// Creates a set that contains only `host`.
+    pub fn singleton(host: HostId) -> HostSet {
         HostSet(1 << host.index())
     }
 
-    /// Whether `host` is in it.
+    /// Returns whether the set contains `host`.
     pub fn contains(self, host: HostId) -> bool {
         self.0 >> host.index() & 1 == 1
     }
 
-    /// Whether it has no host.
+    /// Returns whether the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// How many hosts it has.
+    /// Returns the number of hosts in the set.
     pub fn len(self) -> usize {
         self.0.count_ones() as usize
     }
 
-    /// The hosts of either.
+    /// Returns the hosts that are in either set.
     pub fn union(self, other: HostSet) -> HostSet {
         HostSet(self.0 | other.0)
     }
 
-    /// The hosts of both.
+    /// Returns the hosts that are in both sets.
     pub fn intersection(self, other: HostSet) -> HostSet {
         HostSet(self.0 & other.0)
     }
 
-    /// The hosts of this one that are not in `other`.
-    pub fn minus(self, other: HostSet) -> HostSet {
+    /// Returns the hosts that are in `self` but not in `other`.
+    pub fn difference(self, other: HostSet) -> HostSet {
         HostSet(self.0 & !other.0)
     }
 
-    /// The hosts, ascending.
+    /// Iterates over the hosts in ascending order.
     pub fn iter(self) -> impl Iterator<Item = HostId> {
         (0..64u16).map(HostId).filter(move |host| self.contains(*host))
     }
@@ -56,12 +56,12 @@ impl HostSet {
 
 impl FromIterator<HostId> for HostSet {
     fn from_iter<I: IntoIterator<Item = HostId>>(hosts: I) -> Self {
-        hosts.into_iter().fold(HostSet::EMPTY, |set, host| set.union(HostSet::one(host)))
+        hosts.into_iter().fold(HostSet::EMPTY, |set, host| set.union(HostSet::singleton(host)))
     }
 }
 
 impl fmt::Display for HostSet {
-    /// `n1, n3`; the names of nodes, as [`HostId`] gives them.
+    /// Formats the set as a comma-separated list, such as `n1, n3`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<String> = self.iter().map(|host| host.to_string()).collect();
         f.write_str(&names.join(", "))

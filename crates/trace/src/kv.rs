@@ -1,7 +1,7 @@
 //! Operations of the key-value store, and their responses.
 //!
-//! Values are unsigned integers and, in our own workloads, unique per run: that makes a history checkable in
-//! near-linear time. This folder knows nothing of networks, replication or time.
+//! Values are unsigned integers. The built-in workloads write each value at most once per run, which makes their
+//! histories checkable in near-linear time. This module is independent of networking, replication and time.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -36,7 +36,7 @@ pub enum Op {
         /// The new value.
         value: Value,
     },
-    /// Remove the value; blind, it does not report whether there was one.
+    /// Remove the value, without reporting whether one existed.
     Delete {
         /// The key removed.
         key: Key,
@@ -53,20 +53,20 @@ pub enum Op {
 }
 
 impl Op {
-    /// The key this operation touches.
+    /// Returns the key that the operation accesses.
     pub fn key(&self) -> Key {
         match *self {
             Op::Get { key } | Op::Put { key, .. } | Op::Delete { key } | Op::Cas { key, .. } => key,
         }
     }
 
-    /// Whether the operation can change the store.
+    /// Returns whether the operation can modify the store.
     pub fn is_write(&self) -> bool {
         !matches!(self, Op::Get { .. })
     }
 
-    /// The value that this operation stores if it takes effect.
-    pub fn written(&self) -> Option<Value> {
+    /// Returns the value that the operation writes if it takes effect.
+    pub fn written_value(&self) -> Option<Value> {
         match *self {
             Op::Put { value, .. } => Some(value),
             Op::Cas { new, .. } => Some(new),
@@ -87,22 +87,22 @@ impl fmt::Display for Op {
     }
 }
 
-/// What an operation that took effect returned.
+/// The result of an operation that took effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Response {
-    /// A get returned this.
+    /// The value returned by a get.
     Value(Option<Value>),
-    /// A put or delete was done.
+    /// A put or delete completed.
     Done,
-    /// A cas matched and wrote.
+    /// A compare-and-swap succeeded.
     Swapped,
-    /// A cas did not match; it found this instead and wrote nothing.
+    /// A compare-and-swap failed and reported the current value.
     Mismatch {
         /// The value the key held.
         found: Option<Value>,
     },
-    /// A cas did not match and wrote nothing; what it found was not told.
+    /// A compare-and-swap failed without reporting the current value.
     Unmatched,
 }
 
@@ -120,33 +120,34 @@ impl fmt::Display for Response {
     }
 }
 
-/// Identifies a command across all its attempts: the session (a client process) and its sequence
-/// number, from 1. Retries of one command carry the same tag (Raft dissertation, section 6.3).
+/// The idempotency key of a command: a client session and a sequence number.
+///
+/// All retries of a command carry the same ID (Raft dissertation, section 6.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Tag {
+pub struct RequestId {
     /// The client process that issued the command; each process has one session.
     pub session: u64,
-    /// The command's number within its session, from 1.
+    /// The sequence number within the session, starting at 1.
     pub sequence: u64,
 }
 
-impl fmt::Display for Tag {
+impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "p{}#{}", self.session, self.sequence)
     }
 }
 
-/// An operation with its identity. This is what systems replicate.
+/// An operation and its request ID. Commands are the unit of replication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// Its session, and its number in that session.
-    pub tag: Tag,
-    /// What to do.
+    /// The session and sequence number.
+    pub request_id: RequestId,
+    /// The operation.
     pub op: Op,
 }
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.tag, self.op)
+        write!(f, "{} {}", self.request_id, self.op)
     }
 }

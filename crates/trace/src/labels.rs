@@ -1,36 +1,36 @@
-//! Words that a system has of its own for its messages and roles.
+//! Application-defined labels for messages and roles.
 
 use super::{Event, HostId};
 use std::collections::BTreeMap;
 
-/// The most words that are kept, and the longest of them in characters: they are for people.
-const WORDS: usize = 200;
-const LENGTH: usize = 40;
+/// Limits on the number of distinct labels and on their length in characters. Labels are only for display.
+const MAX_LABELS: usize = 200;
+const MAX_LABEL_CHARS: usize = 40;
 
-/// What hosts call some of their events.
+/// Application-defined display labels for trace events.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Labels {
-    words: Vec<String>,
-    /// By host and its count of events.
-    of: BTreeMap<(HostId, u32), u16>,
+pub struct EventLabels {
+    labels: Vec<String>,
+    /// Indices into `labels`, by host and event sequence number.
+    by_event: BTreeMap<(HostId, u32), u16>,
 }
 
-impl Labels {
-    /// Labels the event of this host and count.
-    pub fn add(&mut self, event: (HostId, u32), word: &str) {
-        let word: String = word.chars().take(LENGTH).collect();
-        let known = self.words.iter().position(|known| *known == word);
+impl EventLabels {
+    /// Attaches a label to the event with the given host and sequence number.
+    pub fn add(&mut self, event: (HostId, u32), label: &str) {
+        let label: String = label.chars().take(MAX_LABEL_CHARS).collect();
+        let known = self.labels.iter().position(|known| *known == label);
         let at = known.unwrap_or_else(|| {
-            if self.words.len() < WORDS {
-                self.words.push(word);
+            if self.labels.len() < MAX_LABELS {
+                self.labels.push(label);
             }
-            self.words.len() - 1
+            self.labels.len() - 1
         });
-        self.of.insert(event, at as u16);
+        self.by_event.insert(event, at as u16);
     }
 
-    /// What its host calls this event, if it has a word of its own.
-    pub fn of(&self, event: &Event) -> Option<&str> {
-        self.of.get(&(event.host, event.seq)).map(|at| self.words[usize::from(*at)].as_str())
+    /// Returns the label of `event`, if it has one.
+    pub fn get(&self, event: &Event) -> Option<&str> {
+        self.by_event.get(&(event.host, event.seq)).map(|at| self.labels[usize::from(*at)].as_str())
     }
 }

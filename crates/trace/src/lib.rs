@@ -1,9 +1,9 @@
-//! The event log of a run, and its digest.
+//! The event trace of a run, and its digest.
 //!
-//! Every node, every client host and the world itself (faults) record what they did. Hosts run in turn, so the
-//! order of emission means nothing: the order of events is (time, host, sequence number within the host), see
-//! [`Trace::sort`]. The [`digest`] is a pinned hash over a pinned encoding of all of it. This folder knows no system:
-//! it is vocabulary only.
+//! Nodes, client hosts and the fault injector all record events. The order in which they emit events is not
+//! significant: [`Trace::sort`] orders events by time, host and per-host sequence number. The [`digest`] is a stable
+//! hash over a stable encoding of the trace. This crate defines only shared types and does not depend on any system
+//! under test.
 
 mod attempt;
 pub mod digest;
@@ -15,21 +15,23 @@ mod labels;
 pub mod rng;
 
 pub use attempt::AttemptId;
-pub use event::{DropReason, Event, Kept, LogPosition, MessageId, MessageKind, Role, Scope, What};
+pub use event::{DropReason, Event, EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role, StorageItem};
 pub use host_set::HostSet;
-pub use labels::Labels;
+pub use labels::EventLabels;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The most events that a run may have: some twenty minutes of `chaos`. They are counted only while the run goes on. An
-/// event takes 72 bytes, and as much again while events are sorted and checked.
-pub const MOST_EVENTS: usize = 5_000_000;
+/// The maximum number of events in a run, about twenty simulated minutes of `chaos`.
+///
+/// The limit is enforced only while the run is in progress. An event takes 72 bytes, and twice that while events are
+/// sorted and checked.
+pub const MAX_EVENTS: usize = 5_000_000;
 
-/// A lease that is prolonged by each message is recorded so many times in its length.
-pub const LEASE_STEPS: u64 = 8;
+/// The number of times per lease duration that a continuously renewed lease is recorded.
+pub const RECORDS_PER_LEASE: u64 = 8;
 
-/// Index of a host in the run's topology: 0 is the world (faults), then nodes from 1, then the client hosts.
+/// The index of a host in the topology. Index 0 is the simulator, followed by the nodes and then the client hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct HostId(pub u16);
@@ -38,14 +40,14 @@ impl HostId {
     /// The pseudo-host that records faults.
     pub const WORLD: HostId = HostId(0);
 
-    /// This host's index into tables that hold one entry per host.
+    /// Returns the index of this host in per-host tables.
     pub fn index(self) -> usize {
         usize::from(self.0)
     }
 }
 
 impl fmt::Display for HostId {
-    /// `n3` for host 3; client hosts have names of their own in [`Trace::names`].
+    /// Formats host 3 as `n3`. The names of client hosts are in [`Trace::names`].
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if *self == HostId::WORLD { f.write_str("world") } else { write!(f, "n{}", self.0) }
     }
@@ -54,22 +56,22 @@ impl fmt::Display for HostId {
 /// All events of one run.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Trace {
-    /// Host names by [`HostId`]; entry 0 is the world.
+    /// Host names, indexed by [`HostId`]. Entry 0 is [`HostId::WORLD`].
     pub names: Vec<String>,
-    /// How many of the hosts after the world are nodes; the rest are client hosts.
+    /// The number of nodes. They have the IDs from 1 to this number, and the remaining hosts are client hosts.
     pub nodes: usize,
     /// The events, in (time, host, sequence) order once [`Trace::sort`] has run.
     pub events: Vec<Event>,
-    /// What hosts call their events, where they have words of their own. It follows from what they sent, so it is in no
+    /// Application-defined labels for events. They are derived from the messages sent, so they are excluded from the
     /// digest.
-    pub labels: Labels,
+    pub labels: EventLabels,
 }
 
 impl Trace {
-    /// Puts events into their one true order: (time, host, sequence).
+    /// Sorts the events into canonical order: by time, host and sequence number.
     ///
-    /// Hosts take turns within a step of the simulator, and steps follow each other. So what is out of order lies close together,
-    /// and is sorted by itself: one sort of all events took a twelfth of a run.
+    /// Events are out of order only within a simulator step, so each such range is sorted separately. Sorting all
+    /// events together took about 8% of a run.
     pub fn sort(&mut self) {
         let latest = |latest_ns: &mut u64, event: &Event| {
             let before_ns = *latest_ns;
@@ -87,12 +89,12 @@ impl Trace {
         }
     }
 
-    /// The name of a host, for people.
+    /// Returns the display name of `host`, or `?` if it is unknown.
     pub fn name(&self, host: HostId) -> &str {
         self.names.get(host.index()).map_or("?", String::as_str)
     }
 
-    /// The ids of the nodes, ascending.
+    /// Returns the node IDs in ascending order.
     pub fn node_ids(&self) -> impl Iterator<Item = HostId> + use<> {
         (1..=self.nodes as u16).map(HostId)
     }
@@ -105,9 +107,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn events_are_in_order_however_they_were_recorded(events in prop::collection::vec((0..20u64, 0..4u16), 0..60)) {
+        fn sort_yields_canonical_order(events in prop::collection::vec((0..20u64, 0..4u16), 0..60)) {
             let event = |(seq, (t_ns, host)): (usize, (u64, u16))| {
-                Event { t_ns, host: HostId(host), seq: seq as u32, what: What::Start }
+                Event { t_ns, host: HostId(host), seq: seq as u32, kind: EventKind::Start }
             };
             let mut trace = Trace { events: events.into_iter().enumerate().map(event).collect(), ..Trace::default() };
             let mut expected = trace.events.clone();

@@ -1,16 +1,16 @@
-// Two small charts per site: what share of its operations was acknowledged, and how long that took.
-import { fitted } from "./layout.mjs";
-import { opText } from "./words.mjs";
+// Per-site charts of availability and latency.
+import { truncateToWidth } from "./timeline_layout.mjs";
+import { formatOperation } from "./format.mjs";
 
-/** Operations of each site, in order of the time at which the script planned them. */
-export function indexSites(run) {
+/** Returns the operations of each site, sorted by planned start time. */
+export function operationsBySite(run) {
   return run.sites.map((site, index) =>
     run.operations
       .filter((operation) => run.siteOfClient.get(operation.client) === index)
       .sort((a, b) => a.planned - b.planned));
 }
 
-/** Draws both charts of every site. */
+/** Draws the charts of every site. */
 export function drawCharts(context, run, view, rows, scale, colours) {
   for (const chart of rows.charts) {
     const operations = run.siteOperations[chart.site];
@@ -25,7 +25,7 @@ export function drawCharts(context, run, view, rows, scale, colours) {
     context.fillStyle = colours.faint;
     context.font = colours.small;
     context.textAlign = "left";
-    context.fillText(fitted(context, titleOf(run, chart, operations, view), scale.right - scale.left), scale.left, chart.y - 4);
+    context.fillText(truncateToWidth(context, titleOf(run, chart, operations, view), scale.right - scale.left), scale.left, chart.y - 4);
   }
 }
 
@@ -34,20 +34,22 @@ function titleOf(run, { site, title }, operations, view) {
   return `${run.sites[site].name}: ${title(inView, inView.filter(({ status }) => status === "ok"))}`;
 }
 
-/** The charts under a run, from the top, one of each for every site with clients: a line here is a chart. `title` says what
- *  is in view, of the operations planned there and those acknowledged of them; `draw` draws into `{ y, height }`. */
-export const CHARTS = [
+/**
+ * The charts drawn under a run for each site that has clients, from top to bottom. `title` summarizes the planned and
+ * the acknowledged operations in view, and `draw` renders into `{ y, height }`.
+ */
+export const SITE_CHARTS = [
   { title: (planned, acked) => `acknowledged ${acked.length} of ${planned.length} operations planned in view`, draw: drawAvailability },
-  { title: (_, acked) => `from planned to acknowledged, ${percentiles(acked)}`, draw: drawLatency },
+  { title: (_, acked) => `latency from planned start, ${percentiles(acked)}`, draw: drawLatency },
 ];
 
 function percentiles(acked) {
   const times = acked.map(({ planned, end }) => end - planned).sort((a, b) => a - b);
-  const at = (share) => (times.length ? `${Math.round(times[Math.min(times.length - 1, Math.floor(times.length * share))])} ms` : "-");
-  return `median ${at(0.5)}, 99 % within ${at(0.99)}`;
+  const at = (fraction) => (times.length ? `${Math.round(times[Math.min(times.length - 1, Math.floor(times.length * fraction))])} ms` : "-");
+  return `median ${at(0.5)}, p99 ${at(0.99)}`;
 }
 
-/** Bars of the operations planned in a while: acknowledged below, then unknown, then failed, to their share. */
+/** Draws stacked bars with the fractions of acknowledged, slow, unknown and failed operations per time bin. */
 function drawAvailability(context, operations, { y, height }, scale, colours) {
   const bins = Math.max(1, Math.floor((scale.right - scale.left) / 8));
   const counts = Array.from({ length: bins }, () => ({ ok: 0, info: 0, fail: 0, late: 0 }));
@@ -57,20 +59,20 @@ function drawAvailability(context, operations, { y, height }, scale, colours) {
     if (bin < 0 || bin >= bins) continue;
     counts[bin][status === "ok" && end - planned > 1000 ? "late" : status]++;
   }
-  const wide = (scale.right - scale.left) / bins;
+  const binWidth = (scale.right - scale.left) / bins;
   counts.forEach((count, bin) => {
     const all = count.ok + count.late + count.info + count.fail;
     let top = y + height;
     for (const [status, colour] of [["ok", colours.ok], ["late", colours.late], ["info", colours.warn], ["fail", colours.fail]]) {
-      const share = all ? (count[status] / all) * height : 0;
-      top -= share;
+      const barHeight = all ? (count[status] / all) * height : 0;
+      top -= barHeight;
       context.fillStyle = colour;
-      context.fillRect(scale.left + bin * wide, top, wide - 1, share);
+      context.fillRect(scale.left + bin * binWidth, top, binWidth - 1, barHeight);
     }
   });
 }
 
-/** A dot per acknowledged operation, on a logarithmic scale from 1 ms to 10 s. */
+/** Draws one dot per acknowledged operation, on a logarithmic scale from 1 ms to 10 s. */
 function drawLatency(context, operations, { y, height }, scale, colours) {
   const up = (ms) => y + height - (Math.log10(Math.min(Math.max(ms, 1), 10000)) / 4) * (height - 4) - 2;
   context.strokeStyle = colours.grid;
@@ -88,7 +90,7 @@ function drawLatency(context, operations, { y, height }, scale, colours) {
   }
 }
 
-/** The operation whose bar is under a point of the clients' rows. */
+/** Returns the operation whose bar is under a point in the client rows, or null. */
 export function operationAt(operations, rows, scale, x, y) {
   const lane = Math.floor((y - rows.lanes.y) / rows.lanes.pitch);
   const client = rows.lanes.clients[lane];
@@ -98,9 +100,9 @@ export function operationAt(operations, rows, scale, x, y) {
   return near.at(-1) ?? null;
 }
 
-/** The words on an operation's bar, shorter where there is less room. */
-export function barText(operation, width) {
-  const text = opText(operation);
+/** Returns the label of an operation's bar, shortened to fit `width` pixels. */
+export function operationBarLabel(operation, width) {
+  const text = formatOperation(operation);
   if (width > text.length * 6 + 8) return text;
   const value = operation.op === "get" ? operation.found : operation.value;
   const short = value === null ? operation.seat : operation.buyer ?? String(value);

@@ -1,78 +1,78 @@
-// Around the pictures: search, filters, playing, keys, theme.
+// The viewer's controls: search, filters, playback, keyboard shortcuts and theme.
 import { lowerBound } from "./decode.mjs";
-import { Film } from "./film.mjs";
-import { element, showsEvent } from "./inspector.mjs";
-import { count, endText, eventText, opText, seconds } from "./words.mjs";
+import { Player } from "./playback.mjs";
+import { buildElement, isEventVisible } from "./inspector.mjs";
+import { formatCount, formatEvent, formatOperation, formatResult, formatSeconds } from "./format.mjs";
 
-/** How many results of a search are listed; the rest is counted. */
-const RESULTS = 40;
+/** Maximum number of search results listed. The rest are only counted. */
+const MAX_SEARCH_RESULTS = 40;
 
-/** What a search finds, over all runs: `{ run, t, label, operation?, node? }`, in order of time. */
-export function searchIn(runs, text) {
-  const asked = text.trim().toLowerCase();
-  if (!asked) return [];
-  const id = /^#?(\d+)$/.exec(asked);
-  const key = /^k(\d+)$/.exec(asked);
+/** Searches all runs and returns the matches in time order, as `{ run, t, label, operation?, node? }`. */
+export function searchRuns(runs, text) {
+  const query = text.trim().toLowerCase();
+  if (!query) return [];
+  const id = /^#?(\d+)$/.exec(query);
+  const key = /^k(\d+)$/.exec(query);
   const found = [];
   for (const run of runs) {
-    const isNamed = ({ seat, who }) => [seat, who].some((name) => name.toLowerCase() === asked);
+    const isNamed = ({ seat, clientName }) => [seat, clientName].some((name) => name.toLowerCase() === query);
     if (id || key || run.operations.some(isNamed)) {
-      const wanted = id ? ({ id: one, value }) => [one, value].includes(Number(id[1])) : key ? (operation) => operation.key === Number(key[1]) : isNamed;
-      for (const operation of run.operations.filter(wanted)) {
-        found.push({ run, t: operation.start, operation, label: `#${operation.id} ${opText(operation)} of ${operation.who}: ${endText(run, operation)}` });
+      const isMatch = id ? ({ id: item, value }) => [item, value].includes(Number(id[1])) : key ? (operation) => operation.key === Number(key[1]) : isNamed;
+      for (const operation of run.operations.filter(isMatch)) {
+        found.push({ run, t: operation.start, operation, label: `#${operation.id} ${formatOperation(operation)} of ${operation.clientName}: ${formatResult(run, operation)}` });
       }
       continue;
     }
-    const node = run.nodes.find((one) => run.name(one).toLowerCase() === asked);
+    const node = run.nodes.find((item) => run.name(item).toLowerCase() === query);
     if (node) {
       for (const span of run.roles.filter((role) => role.node === node && role.role !== "backup")) {
-        found.push({ run, t: span.from, node, label: eventText(run, span.event) });
+        found.push({ run, t: span.from, node, label: formatEvent(run, span.event) });
       }
-      found.push({ run, t: 0, node, label: `${run.name(node)} from the beginning` });
+      found.push({ run, t: 0, node, label: `${run.name(node)} at the start of the run` });
       continue;
     }
-    const kind = asked.replaceAll(" ", "_");
-    const matches = /^m\d+\.\d+$/.test(asked) ? (message) => message.id === asked : (message) => message.type.toLowerCase().startsWith(kind) || message.fate === kind;
+    const kind = query.replaceAll(" ", "_");
+    const matches = /^m\d+\.\d+$/.test(query) ? (message) => message.id === query : (message) => message.type.toLowerCase().startsWith(kind) || message.delivery === kind;
     for (const message of run.messages.filter(matches)) {
-      found.push({ run, t: message.sent, message, label: messageLabel(run, message) });
+      found.push({ run, t: message.sent, message, label: formatMessage(run, message) });
     }
     if (!run.events.names.includes(kind)) continue;
-    for (let i = 0; i < run.events.count; i++) if (run.events.name(i) === kind) found.push({ run, t: run.events.t[i], host: run.events.host[i], label: eventText(run, i) });
+    for (let i = 0; i < run.events.count; i++) if (run.events.name(i) === kind) found.push({ run, t: run.events.t[i], host: run.events.host[i], label: formatEvent(run, i) });
   }
   return found.sort((a, b) => a.t - b.t);
 }
 
-/** A message and its fate in words. */
-export function messageLabel(run, message) {
-  const fates = {
+/** Formats a message and its delivery status. */
+export function formatMessage(run, message) {
+  const statuses = {
     delivered: `delivered after ${Math.round(message.end - message.sent)} ms`,
-    dropped: `lost (${message.reason})`,
-    discarded: "came too late: no call waited for it",
-    open: "still under way at the end",
+    dropped: `dropped (${message.reason})`,
+    discarded: "discarded: it arrived after the call had ended",
+    open: "still in flight at the end of the run",
   };
-  const more = [message.held ? "held back" : "", message.delay ? `delayed by ${Math.round(message.delay)} ms` : "", message.copies > 1 ? "duplicated" : "", message.quiet ? "changed nothing" : ""];
-  return [`${message.type} ${message.id} from ${run.name(message.from)} to ${run.name(message.to)}: ${fates[message.fate]}`, ...more.filter(Boolean)].join(", ");
+  const notes = [message.held ? "held" : "", message.delay ? `delayed by ${Math.round(message.delay)} ms` : "", message.copies > 1 ? "duplicated" : "", message.isRoutine ? "no effect" : ""];
+  return [`${message.type} ${message.id} from ${run.name(message.from)} to ${run.name(message.to)}: ${statuses[message.delivery]}`, ...notes.filter(Boolean)].join(", ");
 }
 
-/** Find; `reveal(run, what)` brings what was found into sight. */
-export function setUpSearch(view, runs, choose, reveal) {
+/** Sets up the search box. `reveal(run, match)` scrolls a match into view. */
+export function setUpSearch(view, runs, onSelect, reveal) {
   const [input, results] = [document.getElementById("search"), document.getElementById("results")];
   const search = () => {
-    const found = searchIn(runs, input.value);
+    const found = searchRuns(runs, input.value);
     results.hidden = !input.value.trim();
-    const items = found.slice(0, RESULTS).map((one) => element("li", {}, element("button", {
+    const items = found.slice(0, MAX_SEARCH_RESULTS).map((match) => buildElement("li", {}, buildElement("button", {
       type: "button", class: "link",
       onclick: () => {
-        // The list would cover the place that it leads to.
+        // Hide the list, which would cover the match.
         results.hidden = true;
-        if (one.operation) return choose(one.operation);
-        view.go(one.t, one.node ? { node: one.node } : {});
-        reveal(one.run, one);
+        if (match.operation) return onSelect(match.operation);
+        view.go(match.t, match.node ? { node: match.node } : {});
+        reveal(match.run, match);
       },
-    }, seconds(one.t)), runs.length > 1 ? ` ${one.run.system}: ` : " ", one.label));
+    }, formatSeconds(match.t)), runs.length > 1 ? ` ${match.run.system}: ` : " ", match.label));
     const rest = found.length - items.length;
-    const note = found.length ? `${count(found.length, "match").replace("matchs", "matches")}${rest > 0 ? `, the first ${RESULTS} listed` : ""}` : "Nothing found. Try #341, k0, n4, vote, dropped, crash or m4.17.";
-    results.replaceChildren(element("p", {}, note), element("ul", {}, items));
+    const note = found.length ? `${formatCount(found.length, "match").replace("matchs", "matches")}${rest > 0 ? `, the first ${MAX_SEARCH_RESULTS} listed` : ""}` : "No matches. Try #341, k0, n4, vote, dropped, crash or m4.17.";
+    results.replaceChildren(buildElement("p", {}, note), buildElement("ul", {}, items));
   };
   input.addEventListener("input", search);
   input.addEventListener("focus", search);
@@ -87,12 +87,13 @@ export function setUpSearch(view, runs, choose, reveal) {
   });
 }
 
+/** Sets up the filters for keys, clients and message kinds. */
 export function setUpFilters(view, runs) {
-  const place = document.getElementById("filters");
+  const container = document.getElementById("filters");
   const tally = new Map();
   for (const run of runs) for (const { type: kind } of run.messages) tally.set(kind, (tally.get(kind) ?? 0) + 1);
   const kinds = [...tally.keys()].sort();
-  const box = (kind) => element("label", {}, element("input", {
+  const box = (kind) => buildElement("label", {}, buildElement("input", {
     type: "checkbox", checked: true, "data-kind": kind,
     onchange: (event) => {
       const hidden = new Set(view.kinds);
@@ -100,53 +101,57 @@ export function setUpFilters(view, runs) {
       view.set({ kinds: hidden });
     },
   }), ` ${kind.replaceAll("_", " ")} (${tally.get(kind).toLocaleString("en")})`);
-  const choice = (label, name, values, said) => element("label", {}, `${label} `, element("select", {
+  const dropdown = (label, name, values, format) => buildElement("label", {}, `${label} `, buildElement("select", {
     onchange: (event) => view.set({ [name]: event.target.value === "" ? null : Number(event.target.value) }),
-  }, element("option", { value: "" }, "all"), values.map((value) => element("option", { value }, said(value)))));
+  }, buildElement("option", { value: "" }, "all"), values.map((value) => buildElement("option", { value }, format(value)))));
   const numbers = (pick) => [...new Set(runs.flatMap((run) => run.operations.map(pick)))].sort((a, b) => a - b);
-  place.replaceChildren(
-    element("fieldset", {}, element("legend", {}, "Operations"), choice("key", "key", numbers((operation) => operation.key), runs[0].seat), choice("client", "client", numbers((operation) => operation.client), runs[0].who)),
-    element("fieldset", {}, element("legend", {}, "Kinds of message"), kinds.map(box)),
+  container.replaceChildren(
+    buildElement("fieldset", {}, buildElement("legend", {}, "Operations"), dropdown("key", "key", numbers((operation) => operation.key), runs[0].seat), dropdown("client", "client", numbers((operation) => operation.client), runs[0].clientName)),
+    buildElement("fieldset", {}, buildElement("legend", {}, "Message kinds"), kinds.map(box)),
   );
 }
 
-/** Playing: `toggle` starts and stops, `step` goes to the next event that the filters let through. */
-export function setUpPlaying(view, runs, opening) {
-  const [play, slider, speed, said] = ["play", "time", "speed", "said"].map((id) => document.getElementById(id));
+/**
+ * Sets up the playback controls. Returns the `player`, `toggle` to play or pause, and `step` to seek to an adjacent
+ * visible event.
+ */
+export function setUpPlayback(view, runs, overview) {
+  const [play, slider, speedMenu, status] = ["play", "time", "speed", "said"].map((id) => document.getElementById(id));
   slider.max = String(Math.ceil(view.end));
-  const film = new Film(view, opening, () => {
-    play.textContent = film.playing ? "Pause" : "Play";
-    play.setAttribute("aria-pressed", String(film.playing));
+  const player = new Player(view, overview, () => {
+    play.textContent = player.playing ? "Pause" : "Play";
+    play.setAttribute("aria-pressed", String(player.playing));
   });
-  const toggle = () => film.toggle();
+  const toggle = () => player.toggle();
   const step = (direction) => {
-    const next = runs.map((run) => neighbour(run, view, direction)).filter(Boolean)
+    const next = runs.map((run) => adjacentEvent(run, view, direction)).filter(Boolean)
       .sort((a, b) => direction * (a.t - b.t))[0];
     if (!next) return;
     view.go(next.t);
-    said.textContent = `${seconds(next.t)} ${runs.length > 1 ? `${next.run.system}: ` : ""}${eventText(next.run, next.i)}`;
+    status.textContent = `${formatSeconds(next.t)} ${runs.length > 1 ? `${next.run.system}: ` : ""}${formatEvent(next.run, next.i)}`;
   };
   play.addEventListener("click", toggle);
-  speed.addEventListener("change", () => view.set({ pace: speed.value ? Number(speed.value) : null }));
+  speedMenu.addEventListener("change", () => view.set({ speed: speedMenu.value ? Number(speedMenu.value) : null }));
   slider.addEventListener("input", () => view.go(Number(slider.value)));
   document.getElementById("back").addEventListener("click", () => step(-1));
   document.getElementById("forward").addEventListener("click", () => step(1));
   view.onChange(() => {
     slider.value = String(Math.round(view.t));
-    slider.setAttribute("aria-valuetext", seconds(view.t));
-    document.getElementById("now").textContent = seconds(view.t);
+    slider.setAttribute("aria-valuetext", formatSeconds(view.t));
+    document.getElementById("now").textContent = formatSeconds(view.t);
   });
-  return { toggle, step, film };
+  return { toggle, step, player };
 }
 
-/** The next event at another instant that the filters let through. */
-function neighbour(run, view, direction) {
+/** Returns the nearest visible event after or before the current time, or null. */
+function adjacentEvent(run, view, direction) {
   const { events } = run;
   let i = direction > 0 ? lowerBound(events.t, view.t + 1e-6) : lowerBound(events.t, view.t - 1e-6) - 1;
-  for (; i >= 0 && i < events.count; i += direction) if (showsEvent(run, view, i)) return { run, i, t: events.t[i] };
+  for (; i >= 0 && i < events.count; i += direction) if (isEventVisible(run, view, i)) return { run, i, t: events.t[i] };
   return null;
 }
 
+/** Sets up the keyboard shortcuts. */
 export function setUpKeys(view, { toggle, step }, tour) {
   const help = document.getElementById("help");
   const keys = {
@@ -176,25 +181,26 @@ export function setUpKeys(view, { toggle, step }, tour) {
   document.getElementById("keys").addEventListener("click", () => help.showModal());
 }
 
-/** Light, dark, or what the system prefers. The page keeps nothing. */
+/** Sets up the light/dark switch, which defaults to the system preference. The choice is not stored. */
 export function setUpTheme(redraw) {
   const button = document.getElementById("theme");
   const dark = matchMedia("(prefers-color-scheme: dark)");
   const isDark = () => (document.documentElement.dataset.theme ?? (dark.matches ? "dark" : "light")) === "dark";
-  const name = () => (button.textContent = isDark() ? "Light" : "Dark");
+  const updateLabel = () => (button.textContent = isDark() ? "Light" : "Dark");
   button.addEventListener("click", () => {
     document.documentElement.dataset.theme = isDark() ? "light" : "dark";
-    name();
+    updateLabel();
     redraw();
   });
   dark.addEventListener("change", () => {
-    name();
+    updateLabel();
     redraw();
   });
-  name();
+  updateLabel();
 }
 
-export function setUpCopy() {
+/** Sets up the button that copies the command to the clipboard. */
+export function setUpCopyButton() {
   const button = document.getElementById("copy");
   button.addEventListener("click", async () => {
     const text = document.getElementById("command").textContent;
@@ -202,7 +208,7 @@ export function setUpCopy() {
       await navigator.clipboard.writeText(text);
       button.textContent = "Copied";
     } catch {
-      // A page from disk may lack the permission to copy: then the text is selected, to be copied by hand.
+      // A page opened from disk may lack clipboard permission, so select the text for manual copying.
       getSelection().selectAllChildren(document.getElementById("command"));
       button.textContent = "Selected";
     }

@@ -1,28 +1,29 @@
-// Embedded data to arrays. The format is written by data.rs and columns.rs. All times here are in milliseconds.
+// Decodes the data embedded in the page, in the format written by data.rs and columns.rs. Decoded times are in
+// milliseconds.
 
-/** Inflates base64 of zlib, as text. */
+/** Decompresses base64-encoded zlib data and returns it as text. */
 export async function inflate(base64) {
   const packed = Uint8Array.from(atob(base64.trim()), (character) => character.charCodeAt(0));
   const stream = new Blob([packed]).stream().pipeThrough(new DecompressionStream("deflate"));
   return new Response(stream).text();
 }
 
-/** Differences to numbers; null stays null and changes nothing. */
-export function undelta(differences) {
-  const numbers = new Array(differences.length);
+/** Decodes a delta-encoded column. A null stays null and does not affect the running sum. */
+export function decodeDeltas(deltas) {
+  const numbers = new Array(deltas.length);
   let last = 0;
-  for (let i = 0; i < differences.length; i++) {
-    numbers[i] = differences[i] === null ? null : (last += differences[i]);
+  for (let i = 0; i < deltas.length; i++) {
+    numbers[i] = deltas[i] === null ? null : (last += deltas[i]);
   }
   return numbers;
 }
 
 function decodeColumn(column) {
   if (column.texts) return column.texts.map((index) => (index === null ? null : column.words[index]));
-  return undelta(column.numbers ?? column.hashes);
+  return decodeDeltas(column.numbers ?? column.hashes);
 }
 
-/** A table of rows: `get(name, row)` is a cell, null where there is none. */
+/** Decodes a columnar table. `get(name, row)` returns a cell, or null if the cell is empty. */
 export function decodeTable(raw) {
   const columns = {};
   for (const [name, column] of Object.entries(raw?.columns ?? {})) columns[name] = decodeColumn(column);
@@ -33,7 +34,7 @@ export function decodeTable(raw) {
   };
 }
 
-/** The events of a run: parallel arrays of time, host, kind, and row within the table of the kind. */
+/** Decodes the events of a run into parallel arrays: time, host, and row index in the table of the event's kind. */
 export function decodeEvents(raw) {
   const scale = raw.unit_ns / 1e6;
   const count = raw.t.length;
@@ -57,28 +58,30 @@ export function decodeEvents(raw) {
     row,
     names: [...new Set(names)],
     tables,
-    /** The name of event i's kind. */
+    /** Returns the kind of event `i`. */
     name: (i) => names[raw.kind[i]],
-    /** What event i is called; `{field}` stands for a field of it. */
-    words: (i) => raw.kinds[raw.kind[i]].words,
-    /** A field of event i, null where it has none. */
+    /** Returns the description template of event `i`, in which `{field}` is a placeholder. */
+    template: (i) => raw.kinds[raw.kind[i]].words,
+    /** Returns a field of event `i`, or null if the event has no such field. */
     field: (i, field) => tables[names[raw.kind[i]]].get(field, row[i]),
   };
 }
 
-/** The command of event i whose tag is in a field, as an operation's `tag`; null where there is none. */
-export function tagOf(events, i, field) {
+/**
+ * Returns the request ID in a field of event `i`, formatted like an operation's `requestId`, or null if it is absent.
+ */
+export function requestIdOf(events, i, field) {
   const session = events.field(i, `${field}.session`);
   return session === null ? null : `p${session}#${events.field(i, `${field}.sequence`)}`;
 }
 
-/** The operations of a history, in order of invocation. */
+/** Decodes the operations of a history, in invocation order. */
 export function decodeOperations(raw) {
   const { rows, get } = decodeTable(raw);
   return Array.from({ length: rows }, (_, i) => ({
     id: get("id", i),
     client: get("client", i),
-    tag: `p${get("session", i)}#${get("sequence", i)}`,
+    requestId: `p${get("session", i)}#${get("sequence", i)}`,
     op: get("op", i),
     key: get("key", i),
     value: get("value", i),
@@ -95,14 +98,14 @@ export function decodeOperations(raw) {
   }));
 }
 
-/** The first index whose item is not below t; `times` ascends. */
+/** Returns the index of the first element of the sorted array `times` that is at least `t`. */
 export function lowerBound(times, t) {
   let low = 0;
-  let high = times.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
+  let height = times.length;
+  while (low < height) {
+    const middle = (low + height) >> 1;
     if (times[middle] < t) low = middle + 1;
-    else high = middle;
+    else height = middle;
   }
   return low;
 }

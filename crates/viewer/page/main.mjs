@@ -1,226 +1,226 @@
-// Assembles the page: unpacks the runs, makes a pane for each, and keeps everything in step with the view.
-import { CHARTS, indexSites } from "./charts.mjs";
-import { messageLabel, setUpCopy, setUpFilters, setUpKeys, setUpPlaying, setUpSearch, setUpTheme } from "./controls.mjs";
+// Entry point of the HTML viewer: decodes the runs, creates a pane for each, and keeps the page in sync with the view.
+import { operationsBySite, SITE_CHARTS } from "./charts.mjs";
+import { formatMessage, setUpCopyButton, setUpFilters, setUpKeys, setUpPlayback, setUpSearch, setUpTheme } from "./controls.mjs";
 import { inflate } from "./decode.mjs";
-import { coloursOf, drawPane, hitAt } from "./draw.mjs";
-import { wantsMotion } from "./film.mjs";
-import { element, inspect } from "./inspector.mjs";
-import { layoutOf, scaleOf } from "./layout.mjs";
+import { drawTimeline, hitTestTimeline, readTimelineTheme } from "./timeline.mjs";
+import { isMotionAllowed } from "./playback.mjs";
+import { buildElement, renderInspector } from "./inspector.mjs";
+import { createTimeScale, layoutTimeline } from "./timeline_layout.mjs";
 import { indexMessages } from "./messages.mjs";
-import { buildRun } from "./model.mjs";
-import { makeOpening, staged } from "./opening.mjs";
-import { prelude, telling } from "./pace.mjs";
-import { Replay } from "./state.mjs";
-import { fillTables, refusalNotes } from "./tables.mjs";
-import { tourOf } from "./tour.mjs";
+import { buildRun } from "./run_model.mjs";
+import { createOverview, withRingIndexes } from "./overview.mjs";
+import { playbackStartTime, stillFrameTime } from "./playback_speed.mjs";
+import { StateReplay } from "./node_state.mjs";
+import { renderMinorityOutageNotes, renderTables } from "./tables.mjs";
+import { buildTour } from "./tour.mjs";
 import { fromHash, toHash, View } from "./view.mjs";
-import { unpacked, waterfall } from "./waterfall.mjs";
-import { count, endText, opText, seconds } from "./words.mjs";
+import { decodeRequests, renderWaterfall } from "./waterfall.mjs";
+import { formatCount, formatOperation, formatResult, formatSeconds } from "./format.mjs";
 
-/** A run with all that the page looks up in it. */
-export function prepared(page, raw, index) {
+/** Builds a run together with all the indexes that the viewer needs. */
+export function prepareRun(page, raw, index) {
   const run = buildRun(page, raw, index);
   run.messageIndex = indexMessages(run.messages);
   run.messageById = new Map(run.messages.map((message) => [message.id, message]));
-  run.siteOperations = indexSites(run);
-  run.replay = new Replay(run);
-  // Unpacked once an operation is chosen: a page opens without it.
-  let lives = null;
-  run.lifeOf = (id) => (lives ??= new Map(unpacked(raw.lives).map((life, at) => [run.operations[at].id, life]))).get(id);
-  return staged(run);
+  run.siteOperations = operationsBySite(run);
+  run.replay = new StateReplay(run);
+  // Decoded lazily, when the first operation is selected.
+  let requests = null;
+  run.requestSpansOf = (id) => (requests ??= new Map(decodeRequests(raw.lives).map((request, at) => [run.operations[at].id, request]))).get(id);
+  return withRingIndexes(run);
 }
 
 async function start() {
   const page = JSON.parse(await inflate(document.getElementById("data").textContent));
-  const runs = page.systems.map((raw, index) => prepared(page, raw, index));
+  const runs = page.systems.map((raw, index) => prepareRun(page, raw, index));
   const view = new View(Math.max(...runs.map((run) => run.end)));
-  const stops = tourOf(page, runs);
-  const choose = (operation) => {
+  const stops = buildTour(page, runs);
+  const onSelect = (operation) => {
     const margin = Math.max(150, (operation.end - operation.start) * 1.5);
     view.show(operation.start - margin, operation.end + margin, { operation: operation.id, t: operation.end, stop: null });
     reveal(runs.findIndex((run) => run.byId.get(operation.id) === operation), { operation });
   };
-  const reveal = (index, what) => {
-    settle();
-    panes[index].reveal(what);
+  const reveal = (index, target) => {
+    flush();
+    panes[index].reveal(target);
   };
-  // The tables above must have their final length before the page scrolls to something below them.
-  const settle = () => panes.forEach((pane) => pane.settle());
+  // The tables must have their final height before the page scrolls to a position below them.
+  const flush = () => panes.forEach((pane) => pane.flush());
   const shards = Math.max(...runs.map((run) => run.scopes.filter((scope) => scope !== "all").length));
-  const panes = runs.map((run) => makePane(run, view, stops, choose, shards));
-  document.getElementById("panes").replaceChildren(...panes.map(({ place }) => place));
+  const panes = runs.map((run) => createPane(run, view, stops, onSelect, shards));
+  document.getElementById("panes").replaceChildren(...panes.map(({ container }) => container));
   document.getElementById("panes").classList.add(`n${runs.length}`);
-  const tour = setUpTour(view, runs, stops, settle);
-  const find = (run, what) => reveal(run.index, what);
-  setUpDifferences(page, runs, choose);
-  for (const run of runs) run.firsts = firstsOf(page);
-  fillTables(document.getElementById("tables"), runs, choose);
-  setUpSearch(view, runs, choose, find);
+  const tour = setUpTour(view, runs, stops, flush);
+  const find = (run, target) => reveal(run.index, target);
+  setUpDifferences(page, runs, onSelect);
+  for (const run of runs) run.differenceMarks = findDifferenceMarks(page);
+  renderTables(document.getElementById("tables"), runs, onSelect);
+  setUpSearch(view, runs, onSelect, find);
   setUpFilters(view, runs);
-  setUpCopy();
-  setUpRoutine(view, runs);
+  setUpCopyButton();
+  setUpRoutineToggle(view, runs);
   const redraw = () => {
-    opening.fit();
+    overview.fit();
     panes.forEach((pane) => pane.restyle());
   };
   setUpTheme(redraw);
-  const opening = makeOpening(document.getElementById("opening"), { lead: page.scenario.title || page.scenario.name, runs, view });
-  const playing = setUpPlaying(view, runs, opening);
-  setUpKeys(view, playing, tour);
+  const overview = createOverview(document.getElementById("opening"), { title: page.scenario.title || page.scenario.name, runs, view });
+  const playback = setUpPlayback(view, runs, overview);
+  setUpKeys(view, playback, tour);
   setUpZoom(view);
   view.set({ t: stops[0]?.t ?? 0 });
-  setUpOpening(view, runs, opening, playing.film);
-  followHash(view);
+  setUpOverview(view, runs, overview, playback.player);
+  syncHash(view);
   addEventListener("resize", redraw);
   setUpPrint(redraw);
-  view.onChange(() => panes.forEach((pane) => pane.dirty()));
+  view.onChange(() => panes.forEach((pane) => pane.invalidate()));
   redraw();
-  offerLegend();
-  // For the console, and for tests.
+  openLegendIfRoom();
+  // Exposed for the browser console and for tests.
   globalThis.schism = { runs, view, stops };
   document.documentElement.dataset.ready = "true";
 }
 
-function makePane(run, view, stops, choose, shards) {
-  const canvas = element("canvas", { tabindex: "0", role: "img", "aria-label": `${run.system} over time: ${summary(run)} The tables at the end hold the same.` });
-  const labels = element("div", { class: "labels" });
-  const stage = element("div", { class: "stage" }, canvas, labels);
-  const counts = element("p", { class: "counts" });
-  const under = element("p", { class: "under" }, "Point at anything in the picture.");
-  const life = element("div", { class: "life", "aria-live": "polite" });
-  const panel = element("div", { class: "panel" });
-  const place = element("section", { class: "pane", "aria-label": run.system, "data-system": run.system },
-    element("h2", {}, run.system, element("span", { class: `badge ${run.outcome.verdict}` }, run.outcome.verdict)), stage, counts, under, life, refusalNotes(run, choose), panel);
+function createPane(run, view, stops, onSelect, shards) {
+  const canvas = buildElement("canvas", { tabindex: "0", role: "img", "aria-label": `${run.system} over time: ${timelineAltText(run)} The tables at the end of the page contain the same data.` });
+  const labels = buildElement("div", { class: "labels" });
+  const stage = buildElement("div", { class: "stage" }, canvas, labels);
+  const counts = buildElement("p", { class: "counts" });
+  const hoverText = buildElement("p", { class: "under" }, "Hover over the timeline for details.");
+  const waterfallBox = buildElement("div", { class: "life", "aria-live": "polite" });
+  const panel = buildElement("div", { class: "panel" });
+  const container = buildElement("section", { class: "pane", "aria-label": run.system, "data-system": run.system },
+    buildElement("h2", {}, run.system, buildElement("span", { class: `badge ${run.outcome.verdict}` }, run.outcome.verdict)), stage, counts, hoverText, waterfallBox, renderMinorityOutageNotes(run, onSelect), panel);
   const context = canvas.getContext("2d");
-  let [rows, colours, drawn, waiting] = [null, null, null, false];
-  // The tables below follow the instant and the filters, but not the pointer, and not every frame.
-  let [inspected, inspectedAt, followed] = ["", -Infinity, null];
+  let [rows, colours, frame, isScheduled] = [null, null, null, false];
+  // The inspector depends on the time and the filters but not on the pointer, and its updates are throttled.
+  let [inspected, inspectedAt, shownOperation] = ["", -Infinity, null];
 
   const draw = () => {
-    waiting = false;
-    drawn = drawPane(context, run, view, rows, colours, stops);
-    counts.textContent = countsText(drawn.messages);
-    if (followed !== view.operation) {
-      followed = view.operation;
-      life.replaceChildren(...lifeOf(run, followed));
+    isScheduled = false;
+    frame = drawTimeline(context, run, view, rows, colours, stops);
+    counts.textContent = countsText(frame.messages);
+    if (shownOperation !== view.operation) {
+      shownOperation = view.operation;
+      waterfallBox.replaceChildren(...operationWaterfall(run, shownOperation));
     }
-    const wanted = [view.t, view.node, view.routine, [...view.kinds], view.key, view.client].join("|");
-    if (wanted === inspected) return;
+    const stateKey = [view.t, view.node, view.routine, [...view.kinds], view.key, view.client].join("|");
+    if (stateKey === inspected) return;
     if (performance.now() - inspectedAt > 90) {
-      inspect(panel, run, view, colours);
-      [inspected, inspectedAt] = [wanted, performance.now()];
-    } else setTimeout(dirty, 100);
+      renderInspector(panel, run, view, colours);
+      [inspected, inspectedAt] = [stateKey, performance.now()];
+    } else setTimeout(invalidate, 100);
   };
-  // While the rings play, a pane that is out of sight need not follow.
-  let isSeen = true;
+  // During playback, skip redrawing a pane that is off screen.
+  let isVisible = true;
   new IntersectionObserver((entries) => {
-    isSeen = entries.at(-1).isIntersecting;
-    if (isSeen) dirty();
-  }).observe(place);
-  const dirty = () => {
-    if (waiting || (view.playing && !isSeen)) return;
+    isVisible = entries.at(-1).isIntersecting;
+    if (isVisible) invalidate();
+  }).observe(container);
+  const invalidate = () => {
+    if (isScheduled || (view.playing && !isVisible)) return;
     requestAnimationFrame(draw);
-    waiting = true;
+    isScheduled = true;
   };
   const restyle = () => {
     const width = Math.floor(stage.clientWidth);
-    rows = layoutOf(run, { width, shards, charts: CHARTS });
+    rows = layoutTimeline(run, { width, shards, charts: SITE_CHARTS });
     const ratio = devicePixelRatio || 1;
     Object.assign(canvas, { width: width * ratio, height: rows.height * ratio });
     Object.assign(canvas.style, { width: `${width}px`, height: `${rows.height}px` });
     context.setTransform(ratio, 0, 0, ratio, 0, 0);
-    colours = coloursOf(place);
+    colours = readTimelineTheme(container);
     labels.replaceChildren(...rows.hosts.map((row) => hostLabel(run, row, view, rows)));
     inspected = "";
     inspectedAt = -Infinity;
-    // At once, not with the next frame: there is no next frame before printing.
+    // Draw immediately, because no animation frame runs before printing.
     draw();
   };
   const reveal = ({ operation, node, host, message }) => {
     const y = operation ? rows.laneOf.get(operation.client) : rows.rowOf.get(node ?? host ?? message?.from)?.y;
-    bringIntoSight(place, stage, y ?? 0);
+    scrollRowIntoView(container, stage, y ?? 0);
   };
-  listen(canvas, { run, view, choose, under, rows: () => rows, drawn: () => drawn });
-  const settle = () => {
+  setUpPointer(canvas, { run, view, onSelect, hoverText, rows: () => rows, frame: () => frame });
+  const flush = () => {
     inspectedAt = -Infinity;
     draw();
   };
-  return { place, dirty, restyle, reveal, settle };
+  return { container, invalidate, restyle, reveal, flush };
 }
 
-/** The life of an operation as a waterfall, for the reader who has chosen it. */
-function lifeOf(run, id) {
+/** Returns the waterfall chart of an operation, or no elements if the run has no such operation. */
+function operationWaterfall(run, id) {
   const operation = run.byId.get(id);
-  return operation ? waterfall(run.lifeOf(id), `#${id} of ${operation.who}, ${opText(operation)}`) : [];
+  return operation ? renderWaterfall(run.requestSpansOf(id), `#${id} of ${operation.clientName}, ${formatOperation(operation)}`) : [];
 }
 
-/** Air around what is brought into sight, in pixels. */
-const AIR = 40;
+/** Margin in pixels around an item that is scrolled into view. */
+const SCROLL_MARGIN = 40;
 
-/** Scrolls to a pane so that its row at `y` is in sight, between the tour and the scrubber; not at all if it is. */
-function bringIntoSight(place, stage, y) {
+/** Scrolls, if necessary, so that a pane's row at `y` is visible between the tour and the scrubber. */
+function scrollRowIntoView(container, stage, y) {
   const top = document.querySelector(".tour").offsetHeight;
-  const bottom = document.querySelector(".scrubber").getBoundingClientRect().top - AIR;
+  const bottom = document.querySelector(".scrubber").getBoundingClientRect().top - SCROLL_MARGIN;
   const row = stage.getBoundingClientRect().top + y;
-  if (row >= top + AIR && row <= bottom) return;
-  const head = place.getBoundingClientRect().top - top;
+  if (row >= top + SCROLL_MARGIN && row <= bottom) return;
+  const head = container.getBoundingClientRect().top - top;
   scrollBy({ top: row - head <= bottom ? head : row - bottom });
 }
 
-/** The legend stands open where the picture is in sight all the same. */
-function offerLegend() {
+/** Opens the legend if the first timeline remains visible with it open. */
+function openLegendIfRoom() {
   const legend = document.querySelector(".legend");
   legend.open = true;
   const top = document.querySelector(".top").getBoundingClientRect().top;
   legend.open = document.querySelector(".stage").getBoundingClientRect().top - top < innerHeight / 2;
 }
 
-/** What a picture shows, as a sentence. */
-function summary(run) {
+/** Returns a one-sentence text alternative for a run's timeline. */
+function timelineAltText(run) {
   const leaders = run.roles.filter(({ role }) => role === "primary").length;
-  return `${count(run.nodes.length, "node")}, ${count(run.faults.length, "fault")}, ${count(leaders, "term as primary").replace("primarys", "primary")}, `
-    + `${count(run.operations.length, "operation")}, ${count(run.messages.length, "message")}.`;
+  return `${formatCount(run.nodes.length, "node")}, ${formatCount(run.faults.length, "fault")}, ${formatCount(leaders, "leader term")}, `
+    + `${formatCount(run.operations.length, "operation")}, ${formatCount(run.messages.length, "message")}.`;
 }
 
 function hostLabel(run, row, view, rows) {
   const name = run.name(row.host);
   const style = `top: ${row.y - 11}px; width: ${rows.gutter - 8}px`;
-  if (!row.isNode) return element("span", { class: "host", style }, rows.gutter < 80 ? name.replace(".clients", "") : name.replace(".", " "));
+  if (!row.isNode) return buildElement("span", { class: "host", style }, rows.gutter < 80 ? name.replace(".clients", "") : name.replace(".", " "));
   const site = run.sites[run.siteOfHost.get(row.host)]?.name ?? "";
-  return element("button", {
-    type: "button", class: "host", style, title: `Choose ${name}`,
+  return buildElement("button", {
+    type: "button", class: "host", style, title: `Select ${name}`,
     onclick: () => view.set({ node: view.node === row.host ? null : row.host }),
-  }, element("b", {}, name), ` ${site}`);
+  }, buildElement("b", {}, name), ` ${site}`);
 }
 
 function countsText({ shown, routine, filtered, arrows }) {
   const parts = [arrows
-    ? `${count(shown.length, "message")} in view, each an arrow.`
-    : `${count(shown.length, "message")} in view, shown as counts over time: zoom in for arrows.`];
+    ? `${formatCount(shown.length, "message")} in view, each an arrow.`
+    : `${formatCount(shown.length, "message")} in view, shown as counts over time: zoom in for arrows.`];
   if (routine) parts.push(`${routine.toLocaleString("en")} heartbeats and AppendEntries without effect are collapsed.`);
   if (filtered) parts.push(`${filtered.toLocaleString("en")} are hidden by the filters.`);
   return parts.join(" ");
 }
 
-/** Pointer and wheel: the crosshair in every pane, dragging, zooming, choosing. */
-function listen(canvas, { run, view, choose, under, rows, drawn }) {
+/** Installs the pointer and wheel handlers of a timeline: hovering, dragging, zooming and selecting. */
+function setUpPointer(canvas, { run, view, onSelect, hoverText, rows, frame }) {
   let drag = null;
   const at = (event) => {
     const box = canvas.getBoundingClientRect();
     return [event.clientX - box.left, event.clientY - box.top];
   };
-  const timeAt = (x) => scaleOf(view, rows()).t(x);
+  const timeAt = (x) => createTimeScale(view, rows()).t(x);
   canvas.addEventListener("pointermove", (event) => {
     const [x, y] = at(event);
     if (drag) {
-      const by = (drag.x - x) / scaleOf(view, rows()).perMs;
+      const by = (drag.x - x) / createTimeScale(view, rows()).perMs;
       if (Math.abs(drag.x - x) > 3) drag.moved = true;
       if (drag.moved) view.show(drag.from + by, drag.until + by, { hover: null });
       return;
     }
     const t = timeAt(x);
     view.set({ hover: t >= view.from && t <= view.until ? t : null });
-    under.textContent = `${seconds(t)}  ${hitText(run, hitAt(run, view, rows(), drawn(), x, y))}`;
+    hoverText.textContent = `${formatSeconds(t)}  ${hitText(run, hitTestTimeline(run, view, rows(), frame(), x, y))}`;
   });
   canvas.addEventListener("pointerleave", () => view.set({ hover: null }));
   canvas.addEventListener("pointerdown", (event) => {
@@ -233,13 +233,13 @@ function listen(canvas, { run, view, choose, under, rows, drawn }) {
     drag = null;
     if (moved) return;
     const [x, y] = at(event);
-    const hit = hitAt(run, view, rows(), drawn(), x, y);
+    const hit = hitTestTimeline(run, view, rows(), frame(), x, y);
     if (hit?.operation) view.set({ operation: hit.operation.id, t: hit.operation.end });
     else view.go(timeAt(x), hit?.node ? { node: hit.node } : {});
   });
   canvas.addEventListener("dblclick", (event) => view.zoom(0.4, timeAt(at(event)[0])));
   canvas.addEventListener("wheel", (event) => {
-    // The wheel alone scrolls the page, as everywhere.
+    // Without a modifier, the wheel scrolls the page as usual.
     if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) view.pan((event.deltaX || event.deltaY) / 1500);
     else if (event.ctrlKey || event.metaKey || event.altKey) view.zoom(Math.exp(event.deltaY / 400), timeAt(at(event)[0]));
     else return;
@@ -249,34 +249,34 @@ function listen(canvas, { run, view, choose, under, rows, drawn }) {
 
 function hitText(run, hit) {
   if (!hit) return "";
-  if (hit.operation) return `#${hit.operation.id} ${hit.operation.who}: ${opText(hit.operation)}, ${endText(run, hit.operation)}, ${Math.round(hit.operation.end - hit.operation.start)} ms, ${count(hit.operation.attempts, "attempt")}`;
-  if (hit.message) return messageLabel(run, hit.message);
+  if (hit.operation) return `#${hit.operation.id} ${hit.operation.clientName}: ${formatOperation(hit.operation)}, ${formatResult(run, hit.operation)}, ${Math.round(hit.operation.end - hit.operation.start)} ms, ${formatCount(hit.operation.attempts, "attempt")}`;
+  if (hit.message) return formatMessage(run, hit.message);
   if (hit.fault) return hit.fault.text;
   return run.name(hit.node);
 }
 
-function setUpTour(view, runs, stops, settle) {
-  const [place, text] = [document.getElementById("stops"), document.getElementById("stop-text")];
+function setUpTour(view, runs, stops, flush) {
+  const [container, text] = [document.getElementById("stops"), document.getElementById("stop-text")];
   const go = (index) => {
     const stop = stops[Math.min(Math.max(index, 0), stops.length - 1)];
     if (!stop) return;
     view.show(stop.from, stop.until, { stop: stop.number - 1, t: stop.t, operation: stop.operations[0] ?? null, node: null, hover: null });
-    settle();
-    // Where panes are stacked, the one that the stop is about; it stops below the tour, which stays in sight.
-    const nav = place.closest(".tour");
+    flush();
+    // If the panes are stacked, scroll to the stop's pane and leave room for the sticky tour above it.
+    const nav = container.closest(".tour");
     const target = innerWidth < 1000 ? document.querySelectorAll(".pane")[stop.system ?? 0] : nav;
     target.style.scrollMarginTop = target === nav ? "" : `${nav.offsetHeight}px`;
     target.scrollIntoView({ block: "start" });
-    const button = place.children[stop.number - 1];
-    place.scrollLeft = button.offsetLeft - place.offsetLeft - AIR;
+    const button = container.children[stop.number - 1];
+    container.scrollLeft = button.offsetLeft - container.offsetLeft - SCROLL_MARGIN;
   };
-  const buttons = stops.map((stop, index) => element("li", {}, element("button", { type: "button", onclick: () => go(index) }, element("b", {}, String(stop.number)), ` ${stop.title}`)));
-  place.replaceChildren(...buttons);
+  const buttons = stops.map((stop, index) => buildElement("li", {}, buildElement("button", { type: "button", onclick: () => go(index) }, buildElement("b", {}, String(stop.number)), ` ${stop.title}`)));
+  container.replaceChildren(...buttons);
   const show = () => {
     const stop = view.stop === null ? null : stops[view.stop];
     buttons.forEach((button, index) => button.firstChild.setAttribute("aria-current", index === view.stop ? "step" : "false"));
-    const where = stop && stop.system !== null && runs.length > 1 ? `${runs[stop.system].system}. ` : "";
-    text.textContent = stop ? `${where}${stop.text}` : "Step through what matters here, in order: press n, or choose a number.";
+    const prefix = stop && stop.system !== null && runs.length > 1 ? `${runs[stop.system].system}. ` : "";
+    text.textContent = stop ? `${prefix}${stop.text}` : "Guided tour of the key events: press n, or choose a number.";
   };
   document.getElementById("previous").addEventListener("click", () => go((view.stop ?? 1) - 1));
   document.getElementById("next").addEventListener("click", () => go((view.stop ?? -1) + 1));
@@ -285,69 +285,69 @@ function setUpTour(view, runs, stops, settle) {
   return { go };
 }
 
-/** Letters for the operations that first ended differently, by their ids. */
-function firstsOf({ comparison }) {
-  const firsts = new Map();
+/** Maps the IDs of the first operations whose results differ between systems to their marker letters. */
+function findDifferenceMarks({ comparison }) {
+  const marks = new Map();
   for (const [letter, found] of [["A", comparison?.availability], ["S", comparison?.safety]]) {
-    if (found) firsts.set(found.operation, (firsts.get(found.operation) ?? "") + letter);
+    if (found) marks.set(found.operation, (marks.get(found.operation) ?? "") + letter);
   }
-  return firsts;
+  return marks;
 }
 
-/** The first operations that ended differently, with a way to them. */
-function setUpDifferences(page, runs, choose) {
-  const place = document.getElementById("differences");
+/** Lists the first availability and safety differences, each with a link to its operation. */
+function setUpDifferences(page, runs, onSelect) {
+  const container = document.getElementById("differences");
   const named = [["First availability difference", page.comparison?.availability], ["First safety difference", page.comparison?.safety]];
-  place.replaceChildren(...named.filter(([, found]) => found).map(([name, { operation, sentence }]) =>
-    element("p", {}, element("button", { type: "button", class: "link", onclick: () => choose(runs[0].byId.get(operation)) }, name), `: ${sentence}.`)));
+  container.replaceChildren(...named.filter(([, found]) => found).map(([name, { operation, sentence }]) =>
+    buildElement("p", {}, buildElement("button", { type: "button", class: "link", onclick: () => onSelect(runs[0].byId.get(operation)) }, name), `: ${sentence}.`)));
 }
 
 /**
- * The rings follow the view. Without a link to an instant they play by themselves until the reader does anything, or
- * stand still at the most telling instant where no motion is wanted. A link into the panes leads there.
+ * Connects the overview to the view. Unless the URL names a time, playback starts automatically and stops at the first
+ * user input; with reduced motion, a still is shown instead. A URL that selects something in a timeline scrolls there.
  */
-function setUpOpening(view, runs, opening, film) {
-  // The playground has the rings on its own first screen.
+function setUpOverview(view, runs, overview, player) {
+  // The playground shows its own rings above the embedded viewer.
   const isBelowRings = globalThis.name === "below-rings";
   document.getElementById("opening").hidden = isBelowRings;
   if (isBelowRings) return;
-  view.onChange(() => opening.dirty());
-  const lead = (hash) => {
+  view.onChange(() => overview.invalidate());
+  const followLink = (hash) => {
     const { t, from, node, operation } = fromHash(hash);
-    const isIntoPanes = [from, node, operation].some((one) => one !== undefined);
-    if (isIntoPanes) document.querySelector(".tour").scrollIntoView({ block: "start" });
-    return isIntoPanes || t !== undefined;
+    const targetsTimeline = [from, node, operation].some((value) => value !== undefined);
+    if (targetsTimeline) document.querySelector(".tour").scrollIntoView({ block: "start" });
+    return targetsTimeline || t !== undefined;
   };
   addEventListener("hashchange", ({ newURL }) => {
-    if (lead(new URL(newURL).hash)) film.stop();
+    if (followLink(new URL(newURL).hash)) player.stop();
   });
-  if (lead(location.hash) || !opening.beats.length) return;
-  view.set({ t: wantsMotion() ? prelude(opening.beats) : telling(runs, opening.beats) });
-  if (!wantsMotion()) return;
-  film.start();
-  const touched = new AbortController();
+  if (followLink(location.hash) || !overview.highlights.length) return;
+  view.set({ t: isMotionAllowed() ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights) });
+  if (!isMotionAllowed()) return;
+  player.start();
+  const autoplay = new AbortController();
   const end = () => {
-    film.stop();
-    touched.abort();
+    player.stop();
+    autoplay.abort();
   };
-  const { signal } = touched;
-  const isPlaying = (target) => target instanceof Element && target.closest(".scrubber button");
-  addEventListener("pointerdown", ({ target }) => (isPlaying(target) ? touched.abort() : end()), { signal, capture: true });
+  const { signal } = autoplay;
+  const isPlaybackControl = (target) => target instanceof Element && target.closest(".scrubber button");
+  addEventListener("pointerdown", ({ target }) => (isPlaybackControl(target) ? autoplay.abort() : end()), { signal, capture: true });
   addEventListener("keydown", ({ key }) => (key === " " || key === "Tab" ? null : end()), { signal, capture: true });
-  const away = new IntersectionObserver((entries) => {
+  const observer = new IntersectionObserver((entries) => {
     if (!entries.at(-1).isIntersecting && !signal.aborted) end();
   });
-  away.observe(document.getElementById("opening"));
+  observer.observe(document.getElementById("opening"));
 }
 
-function setUpRoutine(view, runs) {
+function setUpRoutineToggle(view, runs) {
   const box = document.getElementById("routine");
-  const quiet = runs.reduce((sum, run) => sum + run.messages.filter((message) => message.quiet).length, 0);
-  document.getElementById("routine-count").textContent = `show ${quiet.toLocaleString("en")} heartbeats and AppendEntries without effect`;
+  const routineCount = runs.reduce((sum, run) => sum + run.messages.filter((message) => message.isRoutine).length, 0);
+  document.getElementById("routine-count").textContent = `show ${routineCount.toLocaleString("en")} heartbeats and AppendEntries without effect`;
   box.addEventListener("change", () => view.set({ routine: box.checked }));
 }
 
-/** On paper: light, and all tables open. */
+/** Switches to the light theme and expands all tables while printing. */
 function setUpPrint(redraw) {
   const { dataset } = document.documentElement;
   let [theme, opened] = [null, []];
@@ -374,8 +374,8 @@ function setUpZoom(view) {
   document.getElementById("all").addEventListener("click", () => view.show(0, view.end));
 }
 
-/** The link follows the view, and the view the link. */
-function followHash(view) {
+/** Keeps the URL fragment and the view in sync. */
+function syncHash(view) {
   const follow = (hash) => {
     const { from, until, ...changes } = fromHash(hash);
     if (from !== undefined) view.show(from, until, changes);
@@ -388,7 +388,7 @@ function followHash(view) {
     clearTimeout(timer);
     timer = setTimeout(() => history.replaceState(null, "", toHash(view)), 250);
   });
-  // Not the address as it is by now: the timer may have written the old view over the link that was just followed.
+  // Use the event's URL: the timer may already have overwritten `location.hash` with the old view.
   addEventListener("hashchange", ({ newURL }) => follow(new URL(newURL).hash));
   follow(location.hash);
 }
@@ -396,7 +396,7 @@ function followHash(view) {
 if (typeof document !== "undefined" && document.getElementById("data")) {
   start().catch((error) => {
     document.getElementById("failed").hidden = false;
-    document.getElementById("failed").textContent = `The picture cannot be shown: ${error.message}. The verdicts above hold all the same.`;
+    document.getElementById("failed").textContent = `Cannot draw the timelines: ${error.message}. The verdicts above are still valid.`;
     throw error;
   });
 }

@@ -1,68 +1,68 @@
-// The content of the pictures as tables: for screen readers, for print, and for readers who need the numbers.
-import { refusalText } from "./tour.mjs";
-import { element } from "./inspector.mjs";
-import { checkText, count, endText, list, opText, seconds } from "./words.mjs";
+// The contents of the timelines as tables, for screen readers, printing and exact values.
+import { explainMinorityOutage } from "./tour.mjs";
+import { buildElement } from "./inspector.mjs";
+import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
 
-/** Fills the tables of all runs; `choose` shows an operation. */
-export function fillTables(place, runs, choose) {
-  place.replaceChildren(
-    section("Faults", faultsTable(runs[0])),
-    ...runs.map((run) => section(`${run.system}: who was primary when`, rolesTable(run))),
-    ...runs.filter((run) => run.evidence.size).map((run) => section(`${run.system}: the operations that prove a violation`, evidenceTable(run, choose))),
-    ...runs.flatMap((run) => run.refused.filter(({ operations }) => operations.length).map((refusal) =>
-      section(`${run.system}: not served during the ${refusal.fault.name} from ${seconds(refusal.fault.from)}`, refusalTable(run, refusal, choose)))),
+/** Renders the tables of all runs into `container`. `onSelect` is called with the operation that the user clicks. */
+export function renderTables(container, runs, onSelect) {
+  container.replaceChildren(
+    collapsibleSection("Faults", faultsTable(runs[0])),
+    ...runs.map((run) => collapsibleSection(`${run.system}: leaders over time`, rolesTable(run))),
+    ...runs.filter((run) => run.evidence.size).map((run) => collapsibleSection(`${run.system}: operations that witness a violation`, evidenceTable(run, onSelect))),
+    ...runs.flatMap((run) => run.minorityOutages.filter(({ operations }) => operations.length).map((outage) =>
+      collapsibleSection(`${run.system}: not served during the ${outage.fault.name} from ${formatSeconds(outage.fault.from)}`, minorityOutageTable(run, outage, onSelect)))),
   );
 }
 
-const section = (title, ...content) => element("details", {}, element("summary", {}, title), content);
-const headRow = (...names) => element("thead", {}, element("tr", {}, names.map((name) => element("th", { scope: "col" }, name))));
-const row = (...cells) => element("tr", {}, cells.map((cell) => element("td", {}, cell)));
-const plain = (header, rows) => element("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "Table" }, element("table", {}, header, element("tbody", {}, rows)));
+const collapsibleSection = (title, ...content) => buildElement("details", {}, buildElement("summary", {}, title), content);
+const headRow = (...names) => buildElement("thead", {}, buildElement("tr", {}, names.map((name) => buildElement("th", { scope: "col" }, name))));
+const tableRow = (...cells) => buildElement("tr", {}, cells.map((cell) => buildElement("td", {}, cell)));
+const scrollableTable = (header, rows) => buildElement("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "Table" }, buildElement("table", {}, header, buildElement("tbody", {}, rows)));
 
 function faultsTable(run) {
-  if (!run.faults.length) return element("p", {}, "Nothing was broken.");
-  return plain(headRow("fault", "from", "until", "on"), run.faults.map((fault) =>
-    row(fault.text.replace(/, from .*$/, ""), seconds(fault.from), seconds(fault.until), fault.host === null ? "" : run.name(fault.host))));
+  if (!run.faults.length) return buildElement("p", {}, "No faults were injected.");
+  return scrollableTable(headRow("fault", "from", "until", "target"), run.faults.map((fault) =>
+    tableRow(fault.text.replace(/, from .*$/, ""), formatSeconds(fault.from), formatSeconds(fault.until), fault.host === null ? "" : run.name(fault.host))));
 }
 
 function rolesTable(run) {
   const spans = run.roles.filter(({ role }) => role === "primary");
-  return plain(headRow("node", "keys", "term", "from", "until"), spans.map((span) =>
-    row(run.name(span.node), span.scope === "all" ? "all" : `${run.sites[span.scope]?.name ?? span.scope}'s`, String(span.term), seconds(span.from), seconds(span.until))));
+  return scrollableTable(headRow("node", "keys", "term", "from", "until"), spans.map((span) =>
+    tableRow(run.name(span.node), span.scope === "all" ? "all" : `${run.sites[span.scope]?.name ?? span.scope}'s`, String(span.term), formatSeconds(span.from), formatSeconds(span.until))));
 }
 
-const chooser = (operation, choose) => element("button", { type: "button", class: "link", onclick: () => choose(operation) }, `#${operation.id}`);
+const operationButton = (operation, onSelect) => buildElement("button", { type: "button", class: "link", onclick: () => onSelect(operation) }, `#${operation.id}`);
 
-function operationRow(run, operation, choose, ...more) {
-  return row(chooser(operation, choose), operation.who, opText(operation), seconds(operation.start), seconds(operation.end), endText(run, operation), ...more);
+function operationRow(run, operation, onSelect, ...more) {
+  return tableRow(operationButton(operation, onSelect), operation.clientName, formatOperation(operation), formatSeconds(operation.start), formatSeconds(operation.end), formatResult(run, operation), ...more);
 }
 
-function evidenceTable(run, choose) {
+function evidenceTable(run, onSelect) {
   const ids = [...run.evidence.keys()].sort((a, b) => a - b);
-  return plain(headRow("operation", "by", "asked", "from", "until", "ended", "proves"), ids.flatMap((id) => {
+  return scrollableTable(headRow("operation", "client", "request", "from", "until", "result", "violation"), ids.flatMap((id) => {
     const operation = run.byId.get(id);
     if (!operation) return [];
-    const checks = list([...new Set(run.evidence.get(id).map(({ check }) => checkText(check)))]);
-    return [operationRow(run, operation, choose, checks)];
+    const checks = formatList([...new Set(run.evidence.get(id).map(({ check }) => formatCheckName(check)))]);
+    return [operationRow(run, operation, onSelect, checks)];
   }));
 }
 
-function refusalTable(run, refusal, choose) {
-  return element("div", {}, element("p", {}, refusalText(run, refusal)),
-    plain(headRow("operation", "by", "asked", "from", "until", "ended"), refusal.operations.map((operation) => operationRow(run, operation, choose))));
+function minorityOutageTable(run, outage, onSelect) {
+  return buildElement("div", {}, buildElement("p", {}, explainMinorityOutage(run, outage)),
+    scrollableTable(headRow("operation", "client", "request", "from", "until", "result"), outage.operations.map((operation) => operationRow(run, operation, onSelect))));
 }
 
-/** Beside the picture: what the minority of a Raft cluster refused, and why. */
-export function refusalNotes(run, choose) {
-  return run.refused.filter(({ planned }) => planned).map((refusal) => {
-    const { operations } = refusal;
+/** Returns notes that explain which operations a Raft minority could not serve, and why. */
+export function renderMinorityOutageNotes(run, onSelect) {
+  return run.minorityOutages.filter(({ planned }) => planned).map((outage) => {
+    const { operations } = outage;
     const shown = operations.slice(0, 8);
     const rest = operations.length - shown.length;
-    return element("details", { class: "refusal", open: run.refused.filter(({ planned }) => planned).length < 2 },
-      element("summary", {}, `Why ${list(refusal.sites)} ${refusal.sites.length > 1 ? "were" : "was"} not served from ${seconds(refusal.fault.from)} on: ${refusal.votes} of ${refusal.voters.length} voters are no majority`),
-      element("p", {}, refusalText(run, refusal)),
-      operations.length ? element("p", {}, `${count(operations.length, "operation")} under way there got no acknowledgement: `,
-        shown.flatMap((operation, i) => [i ? ", " : "", chooser(operation, choose), ` ${opText(operation)}`]),
+    return buildElement("details", { class: "refusal", open: run.minorityOutages.filter(({ planned }) => planned).length < 2 },
+      buildElement("summary", {}, `Why ${formatList(outage.sites)} ${outage.sites.length > 1 ? "were" : "was"} not served from ${formatSeconds(outage.fault.from)}: ${outage.votes} of ${outage.voters.length} voters are not a quorum`),
+      buildElement("p", {}, explainMinorityOutage(run, outage)),
+      operations.length ? buildElement("p", {}, `${formatCount(operations.length, "operation")} in flight there received no acknowledgement: `,
+        shown.flatMap((operation, i) => [i ? ", " : "", operationButton(operation, onSelect), ` ${formatOperation(operation)}`]),
         rest > 0 ? ` and ${rest} more (in the tables below).` : ".") : null);
   });
 }

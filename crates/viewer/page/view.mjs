@@ -1,22 +1,22 @@
-// The view: the window of time, the instant, the selection, the filters. A link to the page holds the same.
+// The view state: visible time range, current time, selection and filters. Part of it is mirrored in the URL fragment.
 
-/** The view of runs that last until `end` (ms). `onChange` hears of every change, with the names of what changed. */
+/** Observable view state for runs that end at `end` ms. Listeners receive the names of the fields that changed. */
 export class View {
   constructor(end) {
     this.end = end;
     this.from = 0;
     this.until = end;
     this.t = 0;
-    this.node = null; // a node's number, the same in every system
-    this.operation = null; // an operation's id, likewise
+    this.node = null; // selected node number, shared by all systems
+    this.operation = null; // selected operation ID, shared by all systems
     this.hover = null; // time under the pointer
-    this.stop = null; // index into the tour
+    this.stop = null; // index of the current tour stop
     this.routine = false; // whether heartbeats without effect are shown
-    this.kinds = new Set(); // kinds of message that are not shown
-    this.key = null; // the only key shown
-    this.client = null; // the only client shown
+    this.kinds = new Set(); // hidden message kinds
+    this.key = null; // key filter
+    this.client = null; // client filter
     this.playing = false;
-    this.pace = null; // simulated time per real time, if it is not that of the film
+    this.speed = null; // simulated time per unit of real time, or null for automatic speed
     this.listeners = [];
   }
 
@@ -30,28 +30,28 @@ export class View {
     if (changed.length) for (const listener of this.listeners) listener(changed);
   }
 
-  /** Shows from..until, kept within the run and no narrower than a few milliseconds. */
+  /** Sets the visible range, clamped to the run and to a minimum width of 4 ms. */
   show(from, until, changes = {}) {
     const width = Math.min(Math.max(until - from, 4), this.end);
     const start = Math.min(Math.max(from + (until - from - width) / 2, 0), this.end - width);
     this.set({ ...changes, from: start, until: start + width });
   }
 
-  /** Zooms by a factor, keeping the time `around` where it is. */
+  /** Scales the visible range by `factor`, keeping the time `around` at the same position. */
   zoom(factor, around = this.t) {
     const centre = Math.min(Math.max(around, this.from), this.until);
     const width = (this.until - this.from) * factor;
-    const share = (centre - this.from) / (this.until - this.from);
-    this.show(centre - width * share, centre + width * (1 - share));
+    const fraction = (centre - this.from) / (this.until - this.from);
+    this.show(centre - width * fraction, centre + width * (1 - fraction));
   }
 
-  /** Moves the window by a share of its width. */
-  pan(share) {
-    const by = (this.until - this.from) * share;
+  /** Shifts the visible range by a fraction of its width. */
+  pan(fraction) {
+    const by = (this.until - this.from) * fraction;
     this.show(this.from + by, this.until + by);
   }
 
-  /** Goes to an instant, and moves the window if it is outside. */
+  /** Seeks to time `t`, and recentres the visible range if `t` is outside it. */
   go(t, changes = {}) {
     const time = Math.min(Math.max(t, 0), this.end);
     const width = this.until - this.from;
@@ -60,7 +60,7 @@ export class View {
   }
 }
 
-/** The view as the fragment of a link: times in seconds. */
+/** Encodes the view as a URL fragment, with times in seconds. */
 export function toHash(view) {
   const inSeconds = (t) => String(Math.round(t * 1000) / 1e6);
   const parts = [`t=${inSeconds(view.t)}`];
@@ -70,23 +70,23 @@ export function toHash(view) {
   return `#${parts.join("&")}`;
 }
 
-/** What a fragment asks for, as changes to a view; what makes no sense is left out. */
+/** Parses a URL fragment into changes to a view. Invalid parameters are ignored. */
 export function fromHash(hash) {
-  const asked = Object.fromEntries(hash.replace(/^#/, "").split("&").map((part) => part.split("=")));
+  const params = Object.fromEntries(hash.replace(/^#/, "").split("&").map((part) => part.split("=")));
   const changes = {};
-  const time = Number(asked.t) * 1000;
-  if (asked.t && Number.isFinite(time)) changes.t = time;
-  const node = /^n?(\d+)$/.exec(asked.node ?? "");
+  const time = Number(params.t) * 1000;
+  if (params.t && Number.isFinite(time)) changes.t = time;
+  const node = /^n?(\d+)$/.exec(params.node ?? "");
   if (node) changes.node = Number(node[1]);
-  if (/^\d+$/.test(asked.op ?? "")) changes.operation = Number(asked.op);
-  const zoom = /^([\d.]+)-([\d.]+)$/.exec(asked.zoom ?? "");
+  if (/^\d+$/.test(params.op ?? "")) changes.operation = Number(params.op);
+  const zoom = /^([\d.]+)-([\d.]+)$/.exec(params.zoom ?? "");
   if (zoom && Number(zoom[1]) < Number(zoom[2])) Object.assign(changes, { from: Number(zoom[1]) * 1000, until: Number(zoom[2]) * 1000 });
   return changes;
 }
 
-/** Whether the filters let an operation through. */
-export const showsOperation = (view, { key, client }) =>
+/** Returns whether an operation passes the view's filters. */
+export const isOperationVisible = (view, { key, client }) =>
   (view.key === null || key === view.key) && (view.client === null || client === view.client);
 
-/** Whether the filters let a message through. */
-export const showsMessage = (view, { kind, quiet }) => (view.routine || !quiet) && !view.kinds.has(kind);
+/** Returns whether a message passes the view's filters. */
+export const isMessageVisible = (view, { kind, isRoutine }) => (view.routine || !isRoutine) && !view.kinds.has(kind);

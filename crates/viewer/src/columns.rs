@@ -1,25 +1,25 @@
-//! Rows of any shape as columns of small integers, which compress well and are read back fast.
+//! A columnar encoding of JSON rows as small integers, which compress well and decode quickly.
 //!
-//! A row is serde's form of a value: nested fields are named by their path (`message.host`). So a new kind of row, or
-//! a new field, needs no line here. In a column of numbers each cell is the difference to the one before; texts and
-//! hashes are numbered in order of first appearance. An absent cell is null.
+//! A row is any serialized value, with nested fields named by their path (`message.host`), so new kinds of row and new
+//! fields need no changes here. Numeric columns are delta-encoded. Strings and hashes are numbered in order of first
+//! appearance. Absent cells are null.
 
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The largest number that JavaScript reads exactly.
-const EXACT: u64 = 1 << 53;
+/// The largest integer that JavaScript represents exactly.
+const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
-/// Fields that are hashes: they only show which values are equal.
-const HASHES: [&str; 3] = ["payload", "outcome", "state"];
+/// Fields that hold hashes, for which only equality matters.
+const HASH_FIELDS: [&str; 3] = ["payload", "outcome", "state"];
 
-/// Numbers for the hashes of one run, so that equal ones are equal in every column.
+/// A mapping from the hashes of a run to small integers, shared by all columns so that equal hashes get equal numbers.
 #[derive(Debug, Default)]
-pub struct Hashes(BTreeMap<u64, i64>);
+pub struct HashInterner(BTreeMap<u64, i64>);
 
-impl Hashes {
-    fn number(&mut self, hash: u64) -> i64 {
+impl HashInterner {
+    fn intern(&mut self, hash: u64) -> i64 {
         let next = self.0.len() as i64;
         *self.0.entry(hash).or_insert(next)
     }
@@ -33,14 +33,14 @@ enum Cell {
     Text(String),
 }
 
-/// Rows of one kind.
+/// A table of rows of one kind, stored by column.
 #[derive(Debug, Default)]
-pub struct Table {
+pub struct ColumnTable {
     rows: usize,
     columns: BTreeMap<String, Vec<Cell>>,
 }
 
-impl Table {
+impl ColumnTable {
     /// Appends a row.
     pub fn push(&mut self, value: &Value) {
         self.flatten("", value);
@@ -60,10 +60,10 @@ impl Table {
                 }
                 return;
             }
-            Value::Bool(it_is) => Cell::Small(i64::from(*it_is)),
+            Value::Bool(flag) => Cell::Small(i64::from(*flag)),
             Value::String(text) => Cell::Text(text.clone()),
             Value::Number(number) => match (number.as_i64(), number.as_u64()) {
-                (Some(small), _) if small.unsigned_abs() <= EXACT => Cell::Small(small),
+                (Some(small), _) if small.unsigned_abs() <= MAX_EXACT_INTEGER => Cell::Small(small),
                 (_, Some(large)) => Cell::Large(large),
                 _ => Cell::Text(number.to_string()),
             },
@@ -74,31 +74,31 @@ impl Table {
         column.push(cell);
     }
 
-    /// The columns by name, and the number of rows.
-    pub fn encode(&self, hashes: &mut Hashes) -> Value {
+    /// Encodes the table as JSON, with the row count and the columns keyed by name.
+    pub fn encode(&self, hashes: &mut HashInterner) -> Value {
         let columns: BTreeMap<_, _> =
             self.columns.iter().map(|(name, cells)| (name, encode(name, cells, hashes))).collect();
         json!({ "rows": self.rows, "columns": columns })
     }
 }
 
-fn encode(name: &str, cells: &[Cell], hashes: &mut Hashes) -> Value {
-    let is_hash = HASHES.contains(&name);
-    // A number that JavaScript cannot hold makes its whole column text.
+fn encode(name: &str, cells: &[Cell], hashes: &mut HashInterner) -> Value {
+    let is_hash = HASH_FIELDS.contains(&name);
+    // If any number is too large for JavaScript, encode the whole column as strings.
     let is_text = |cell: &Cell| matches!(cell, Cell::Text(_)) || (!is_hash && matches!(cell, Cell::Large(_)));
     if cells.iter().any(is_text) {
-        return texts(cells);
+        return encode_strings(cells);
     }
     let numbers = cells.iter().map(|cell| match cell {
-        Cell::Small(small) if is_hash => Some(hashes.number(*small as u64)),
+        Cell::Small(small) if is_hash => Some(hashes.intern(*small as u64)),
         Cell::Small(small) => Some(*small),
-        Cell::Large(large) => Some(hashes.number(*large)),
+        Cell::Large(large) => Some(hashes.intern(*large)),
         Cell::Absent | Cell::Text(_) => None,
     });
-    json!({ (if is_hash { "hashes" } else { "numbers" }): deltas(numbers) })
+    json!({ (if is_hash { "hashes" } else { "numbers" }): delta_encode(numbers) })
 }
 
-fn texts(cells: &[Cell]) -> Value {
+fn encode_strings(cells: &[Cell]) -> Value {
     let mut known: BTreeMap<String, usize> = BTreeMap::new();
     let mut words = Vec::new();
     let number = |cell: &Cell| {
@@ -117,8 +117,8 @@ fn texts(cells: &[Cell]) -> Value {
     json!({ "texts": cells, "words": words })
 }
 
-/// Each number as its difference to the one before; an absent one changes nothing.
-pub fn deltas(numbers: impl IntoIterator<Item = Option<i64>>) -> Vec<Option<i64>> {
+/// Delta-encodes `numbers`. Absent values are preserved and do not affect the next delta.
+pub fn delta_encode(numbers: impl IntoIterator<Item = Option<i64>>) -> Vec<Option<i64>> {
     let mut last = 0;
     let delta = |number: i64| {
         let delta = number - last;
@@ -129,10 +129,16 @@ pub fn deltas(numbers: impl IntoIterator<Item = Option<i64>>) -> Vec<Option<i64>
     numbers.into_iter().map(|number| number.map(&mut delta)).collect()
 }
 
-/// The name and the fields of an enum's value: `{"send": {..}}`, or `"crash"` for one without fields.
-pub fn variant<T: Serialize>(value: &T) -> (String, Value) {
-    match serde_json::to_value(value).expect("rows serialize as JSON") {
-        Value::Object(fields) if fields.len() == 1 => fields.into_iter().next().expect("there is one"),
+/// Returns the variant name and fields of an enum value that serializes as `{"send": {..}}` or, without fields, as
+/// `"crash"`.
+///
+/// # Panics
+/// Panics if `value` cannot be serialized to JSON.
+pub fn split_variant<T: Serialize>(value: &T) -> (String, Value) {
+    match serde_json::to_value(value).expect("a row should serialize to JSON") {
+        Value::Object(fields) if fields.len() == 1 => {
+            fields.into_iter().next().expect("the object has exactly one field")
+        }
         Value::String(name) => (name, Value::Null),
         other => ("?".into(), other),
     }
@@ -141,16 +147,16 @@ pub fn variant<T: Serialize>(value: &T) -> (String, Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_trace::{HostId, LogPosition, What};
+    use schism_trace::{EventKind, HostId, LogPosition};
 
     fn encoded(rows: &[Value]) -> Value {
-        let mut table = Table::default();
+        let mut table = ColumnTable::default();
         rows.iter().for_each(|row| table.push(row));
-        table.encode(&mut Hashes::default())
+        table.encode(&mut HashInterner::default())
     }
 
     #[test]
-    fn numbers_are_differences_and_absence_is_null() {
+    fn numbers_are_delta_encoded_and_absent_cells_are_null() {
         let rows = [json!({ "a": 5, "b": { "c": 1 } }), json!({ "a": 7, "b": null }), json!({ "a": 4, "d": true })];
         assert_eq!(
             encoded(&rows),
@@ -163,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_and_hashes_are_numbered_as_they_appear() {
+    fn strings_and_hashes_are_numbered_by_first_appearance() {
         let rows = [
             json!({ "s": "x", "payload": u64::MAX, "n": 7 }),
             json!({ "s": "y", "payload": 3, "n": u64::MAX }),
@@ -180,10 +186,10 @@ mod tests {
     }
 
     #[test]
-    fn an_event_of_any_kind_is_a_row() {
-        assert_eq!(variant(&What::Crash), ("crash".into(), Value::Null));
+    fn events_split_into_variant_name_and_fields() {
+        assert_eq!(split_variant(&EventKind::Crash), ("crash".into(), Value::Null));
         let at = LogPosition { term: 2, leader: HostId(1), index: 9 };
-        let (name, fields) = variant(&What::Append { at, payload: 1, command: None });
+        let (name, fields) = split_variant(&EventKind::Append { at, payload: 1, command: None });
         assert_eq!((name.as_str(), &fields["at"]["index"]), ("append", &json!(9)));
     }
 }

@@ -1,62 +1,65 @@
-//! One event of a trace as a line of text.
+//! Text formatting and comparison of trace events.
 
-use super::columns::variant;
-use super::style::seconds;
-use super::words::{Piece, pieces, words};
-use schism_trace::kv::Tag;
+use super::columns::split_variant;
+use super::style::format_seconds;
+use super::templates::{TemplateSegment, event_template, parse_template};
+use schism_trace::kv::RequestId;
 use schism_trace::{Event, HostId, HostSet, Trace};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// `4.210123 s n2 sends append_entries m2.17 to n3`: time in seconds to the microsecond, host, what happened.
-pub fn event(trace: &Trace, event: &Event) -> String {
-    let (_, fields) = variant(&event.what);
-    let said: String = pieces(words(&event.what)).map(|piece| filled(piece, &fields, trace)).collect();
+/// Formats an event as time, host and description: `4.210123 s n2 sends append_entries m2.17 to n3`.
+pub fn format_event(trace: &Trace, event: &Event) -> String {
+    let (_, fields) = split_variant(&event.kind);
+    let description: String =
+        parse_template(event_template(&event.kind)).map(|segment| format_segment(segment, &fields, trace)).collect();
     let (s, us) = (event.t_ns / 1_000_000_000, event.t_ns / 1000 % 1_000_000);
-    format!("{s}.{us:06} s {} {said}", trace.name(event.host))
+    format!("{s}.{us:06} s {} {description}", trace.name(event.host))
 }
 
-/// A piece of an event's words, filled in from a trace.
-fn filled(piece: Piece, fields: &Value, trace: &Trace) -> String {
-    let (path, form) = match piece {
-        Piece::Text(text) => return text.to_owned(),
-        Piece::Field { path, form } => (path, form),
+/// Formats one segment of an event template.
+fn format_segment(segment: TemplateSegment, fields: &Value, trace: &Trace) -> String {
+    let (path, run) = match segment {
+        TemplateSegment::Text(text) => return text.to_owned(),
+        TemplateSegment::Field { path, form: run } => (path, run),
     };
     let field = |path: &str| path.split('.').try_fold(fields, |value, name| value.get(name));
     let number = |path: &str| field(path).and_then(Value::as_u64);
-    let text = match form {
+    let text = match run {
         None => field(path).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned)),
         Some("host") => number(path).map(|host| trace.name(HostId(host as u16)).to_owned()),
         Some("nodes") => field(path).and_then(|set| HostSet::deserialize(set).ok()).map(|set| set.to_string()),
-        Some("seconds") => number(path).map(seconds),
+        Some("seconds") => number(path).map(format_seconds),
         Some("hash") => number(path).map(|hash| format!("{hash:016x}")),
         Some("operation") => number(path).map(|operation| format!("#{operation}")),
         Some("fault") => number(path).map(|fault| format!("fault {fault}")),
-        Some("command") => field(path).and_then(|tag| Tag::deserialize(tag).ok()).map(|tag| match number("key") {
-            Some(key) => format!("{tag} on k{key}"),
-            None => tag.to_string(),
-        }),
+        Some("command") => {
+            field(path).and_then(|tag| RequestId::deserialize(tag).ok()).map(|tag| match number("key") {
+                Some(key) => format!("{tag} on k{key}"),
+                None => tag.to_string(),
+            })
+        }
         Some(_) => None,
     };
     text.unwrap_or_else(|| format!("?{path}"))
 }
 
-/// Where two traces part: the index of the first event that differs, `None` when they are equal.
-pub fn first_difference(one: &Trace, other: &Trace) -> Option<usize> {
-    let common = one.events.iter().zip(&other.events).position(|(a, b)| a != b);
-    common.or_else(|| (one.events.len() != other.events.len()).then(|| one.events.len().min(other.events.len())))
+/// Returns the index of the first event at which two traces differ, or `None` if they are equal.
+pub fn first_difference(left: &Trace, right: &Trace) -> Option<usize> {
+    let common = left.events.iter().zip(&right.events).position(|(a, b)| a != b);
+    common.or_else(|| (left.events.len() != right.events.len()).then(|| left.events.len().min(right.events.len())))
 }
 
-/// The first event at which two traces part, as a sentence; `None` when they are equal.
-pub fn divergence(recorded: &Trace, now: &Trace) -> Option<String> {
-    let at = first_difference(recorded, now)?;
-    let text = |trace: &Trace| trace.events.get(at).map_or("nothing more".into(), |found| event(trace, found));
-    Some(format!("event {at} was `{}` and is `{}`", text(recorded), text(now)))
+/// Describes the first event at which two traces differ. Returns `None` if they are equal.
+pub fn describe_divergence(recorded: &Trace, current: &Trace) -> Option<String> {
+    let at = first_difference(recorded, current)?;
+    let text = |trace: &Trace| trace.events.get(at).map_or("end of trace".into(), |found| format_event(trace, found));
+    Some(format!("event {at} was `{}` and is `{}`", text(recorded), text(current)))
 }
 
-/// As [`divergence`], of two runs that are known to differ: if no event does, something else that the digest covers
-/// must.
-pub fn what_differs(recorded: &Trace, now: &Trace) -> String {
-    divergence(recorded, now)
-        .unwrap_or_else(|| "every event is the same; the history, the verdicts or the counters are not".into())
+/// Describes how two runs with different digests differ. Like [`describe_divergence`], but also handles the case in
+/// which all events are equal.
+pub fn describe_digest_mismatch(recorded: &Trace, current: &Trace) -> String {
+    describe_divergence(recorded, current)
+        .unwrap_or_else(|| "all events match, but the history, verdicts or counters differ".into())
 }

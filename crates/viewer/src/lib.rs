@@ -1,15 +1,15 @@
-//! Presentation of traces: the HTML viewer, and text for terminals.
+//! Trace presentation: the HTML viewer and terminal output.
 //!
-//! * [`page`]: the viewer as one self-contained HTML file. [`columns`]: the encoding of its data.
-//! * [`words`]: the wording of each kind of event. [`event`]: an event as one line of text.
-//! * [`style`]: colour, character set and line width. [`Program`]: how hints name a command.
+//! * [`page`] builds the viewer as a self-contained HTML file, and [`columns`] encodes its data.
+//! * [`templates`] holds the text template for each kind of event, and [`event`] formats an event as one line.
+//! * [`style`] handles colour, character set and line width. [`Program`] formats commands for hints.
 
 pub mod columns;
 pub mod event;
 pub mod page;
 mod program;
 pub mod style;
-pub mod words;
+pub mod templates;
 
 pub use program::Program;
-pub use style::Style;
+pub use style::TerminalStyle;

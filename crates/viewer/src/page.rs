@@ -1,116 +1,117 @@
-//! One HTML file that shows runs: no server, no request, nothing to install.
+//! The HTML viewer: a self-contained file that needs no server or network access.
 //!
-//! The sources are in `page/`: `page.html`, `page.css`, and modules that tests import as they are. Here they are
-//! joined into one script, since a file opened from disk may import nothing. From the bottom: `decode.mjs` (embedded
-//! data to arrays), `model.mjs` (messages, roles, operations), `state.mjs` (a node's state at an instant), `words.mjs`
-//! (events as text), `tour.mjs` (the guided tour), `view.mjs` (what is looked at), `layout.mjs` (what stands where),
-//! `messages.mjs`, `charts.mjs` and `draw.mjs` (the canvas), `inspector.mjs`, `elements.mjs` and `waterfall.mjs` (the life of an
-//! operation), `tables.mjs`, `controls.mjs` and `main.mjs`
-//! (everything around it). The rings that the page opens with: `ring.mjs` (what stands where on it), `sale.mjs` (the story of a
-//! sale), `scene.mjs` (what a ring shows at an instant), `paint.mjs` (its canvas), `pace.mjs` and `film.mjs` (how it plays) and
-//! `opening.mjs`, with a style of their own, `ring.css`, because the playground opens with the same.
+//! The sources are in `page/`. Tests import the JavaScript modules directly. Here they are concatenated into one
+//! script, because a file opened from disk cannot import modules. [`SCRIPT_MODULES`] lists them in dependency order:
+//! data decoding and the run model first, then the timeline, inspector and request waterfall, the animated ring view,
+//! and finally the controls. The ring view has its own stylesheet because the playground also uses it.
 //!
-//! The page is a function of the runs alone: no date, no path, no build.
+//! The output depends only on the runs. It contains no date, path or build information.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use schism_check::history::visible::visible;
+use schism_check::history::escape::escape_control_chars;
 use sha2::{Digest, Sha256};
 
-/// The markup, with placeholders.
-pub const HTML: &str = include_str!("../page/page.html");
+/// The HTML template, with `{{name}}` placeholders.
+pub const HTML_TEMPLATE: &str = include_str!("../page/page.html");
 const CSS: &str =
     concat!(include_str!("../page/page.css"), include_str!("../page/ring.css"), include_str!("../page/waterfall.css"));
-/// The style of the rings alone, for the playground.
+/// The stylesheet of the ring view, which the playground also uses.
 pub const RING_CSS: &str = include_str!("../page/ring.css");
-/// The style of an operation's life alone, for other pages that show one.
+/// The stylesheet of the request waterfall, for other pages that embed one.
 pub const WATERFALL_CSS: &str = include_str!("../page/waterfall.css");
 
-/// The modules of the page's script by name, in an order in which each comes after what it imports. Other pages use some.
-pub const MODULES: [(&str, &str); 23] = [
+/// The viewer's JavaScript modules as (file name, source) pairs, in dependency order. Other pages reuse some of them.
+pub const SCRIPT_MODULES: [(&str, &str); 23] = [
     ("decode.mjs", include_str!("../page/decode.mjs")),
     ("elements.mjs", include_str!("../page/elements.mjs")),
     ("waterfall.mjs", include_str!("../page/waterfall.mjs")),
-    ("model.mjs", include_str!("../page/model.mjs")),
-    ("state.mjs", include_str!("../page/state.mjs")),
-    ("words.mjs", include_str!("../page/words.mjs")),
+    ("run_model.mjs", include_str!("../page/run_model.mjs")),
+    ("node_state.mjs", include_str!("../page/node_state.mjs")),
+    ("format.mjs", include_str!("../page/format.mjs")),
     ("tour.mjs", include_str!("../page/tour.mjs")),
     ("view.mjs", include_str!("../page/view.mjs")),
-    ("layout.mjs", include_str!("../page/layout.mjs")),
+    ("timeline_layout.mjs", include_str!("../page/timeline_layout.mjs")),
     ("messages.mjs", include_str!("../page/messages.mjs")),
     ("charts.mjs", include_str!("../page/charts.mjs")),
-    ("draw.mjs", include_str!("../page/draw.mjs")),
+    ("timeline.mjs", include_str!("../page/timeline.mjs")),
     ("inspector.mjs", include_str!("../page/inspector.mjs")),
-    ("sale.mjs", include_str!("../page/sale.mjs")),
-    ("ring.mjs", include_str!("../page/ring.mjs")),
-    ("scene.mjs", include_str!("../page/scene.mjs")),
-    ("paint.mjs", include_str!("../page/paint.mjs")),
-    ("pace.mjs", include_str!("../page/pace.mjs")),
-    ("film.mjs", include_str!("../page/film.mjs")),
-    ("opening.mjs", include_str!("../page/opening.mjs")),
+    ("seat_sale.mjs", include_str!("../page/seat_sale.mjs")),
+    ("ring_layout.mjs", include_str!("../page/ring_layout.mjs")),
+    ("ring_scene.mjs", include_str!("../page/ring_scene.mjs")),
+    ("ring_painter.mjs", include_str!("../page/ring_painter.mjs")),
+    ("playback_speed.mjs", include_str!("../page/playback_speed.mjs")),
+    ("playback.mjs", include_str!("../page/playback.mjs")),
+    ("overview.mjs", include_str!("../page/overview.mjs")),
     ("tables.mjs", include_str!("../page/tables.mjs")),
     ("controls.mjs", include_str!("../page/controls.mjs")),
     ("main.mjs", include_str!("../page/main.mjs")),
 ];
 
-/// The complete page. `title` is text, `data` the encoded runs, and `summary` the HTML above the viewer.
+/// Renders the viewer. `title` is plain text, `data` holds the encoded runs, and `summary` is HTML shown above the
+/// viewer.
 pub fn render(title: &str, data: &str, summary: &str) -> String {
-    // Text from a scenario is inserted last: it must not be searched for placeholders.
-    HTML.replacen("{{policy}}", &policy(), 1)
+    // Insert scenario text last so that it is not searched for placeholders.
+    HTML_TEMPLATE
+        .replacen("{{policy}}", &policy(), 1)
         .replacen("{{style}}", CSS, 1)
         .replacen("{{script}}", &script(), 1)
-        .replacen("{{title}}", &escaped(title), 1)
+        .replacen("{{title}}", &escape_html(title), 1)
         .replacen("{{data}}", data, 1)
         .replacen("{{strip}}", summary, 1)
 }
 
-/// What the page may do: run its own script, use its own style, and nothing else. Text from a scenario or a trace that
-/// gets into it without being escaped is still not run, and can send nothing.
+/// Returns the viewer's Content Security Policy, which allows only its own script and stylesheet. Even unescaped text
+/// from a scenario or trace cannot run or send requests.
 fn policy() -> String {
-    policy_of(&script(), CSS)
+    content_security_policy(&script(), CSS)
 }
 
-/// The policy of a page with this script and this style.
-pub fn policy_of(script: &str, style: &str) -> String {
+/// Returns a Content Security Policy that allows only the given inline script and stylesheet.
+pub fn content_security_policy(script: &str, style: &str) -> String {
     format!(
         "default-src 'none'; script-src {}; style-src {}; img-src data:; base-uri 'none'; form-action 'none'",
-        source(script),
-        source(style)
+        csp_hash_source(script),
+        csp_hash_source(style)
     )
 }
 
-/// The source of the page's script that the policy of an embedding page must allow (`script-src`).
-pub fn script_source() -> String {
-    source(&script())
+/// Returns the `script-src` expression that a page must allow in order to embed the viewer.
+pub fn csp_script_source() -> String {
+    csp_hash_source(&script())
 }
 
-/// The page's style likewise (`style-src`).
-pub fn style_source() -> String {
-    source(CSS)
+/// Returns the `style-src` expression that a page must allow in order to embed the viewer.
+pub fn csp_style_source() -> String {
+    csp_hash_source(CSS)
 }
 
-/// The source expression that allows this inline text and no other (Content Security Policy Level 3, section 2.3.1).
-pub fn source(text: &str) -> String {
+/// Returns the hash source expression that allows exactly this inline text (Content Security Policy Level 3, section
+/// 2.3.1).
+pub fn csp_hash_source(text: &str) -> String {
     format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)))
 }
 
-/// The modules as one classic script.
+/// Concatenates all modules into one classic script.
 fn script() -> String {
-    let modules: String = MODULES.iter().map(|(_, module)| classic(module)).collect();
+    let modules: String = SCRIPT_MODULES.iter().map(|(_, module)| to_classic_script(module)).collect();
     format!("\"use strict\";\n{modules}")
 }
 
-/// A module as a part of one classic script: the modules that it imports are above it.
-pub fn classic(module: &str) -> String {
+/// Strips `import` lines and `export` keywords from a module so that it can be appended to its dependencies in a
+/// classic script.
+pub fn to_classic_script(module: &str) -> String {
     let lines = module.lines().filter(|line| !line.starts_with("import "));
     lines.map(|line| format!("{}\n", line.strip_prefix("export ").unwrap_or(line))).collect()
 }
 
-/// Text escaped for HTML, also between double quotes. Control characters are written out: a page is also read in
-/// terminals, and characters that change the direction of writing have an effect in a browser too.
-pub fn escaped(text: &str) -> String {
+/// Escapes text for use in HTML content or a double-quoted attribute.
+///
+/// Control characters are also escaped, because the file may be viewed in a terminal and bidirectional controls affect
+/// browsers.
+pub fn escape_html(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
-    for character in visible(text).chars() {
+    for character in escape_control_chars(text).chars() {
         match character {
             '&' => safe.push_str("&amp;"),
             '<' => safe.push_str("&lt;"),
@@ -126,18 +127,21 @@ pub fn escaped(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// They are one script here, in which the last function of a name takes the place of all others.
+    /// The modules share one scope, in which a later function silently replaces an earlier one of the same name.
     #[test]
-    fn no_two_modules_give_one_name() {
+    fn top_level_names_are_unique_across_modules() {
         let mut names = std::collections::BTreeMap::new();
-        for (module, line) in MODULES.iter().flat_map(|(module, text)| text.lines().map(move |line| (module, line))) {
+        for (module, line) in
+            SCRIPT_MODULES.iter().flat_map(|(module, text)| text.lines().map(move |line| (module, line)))
+        {
             let line = line.trim_start_matches("export ").trim_start_matches("async ");
-            let given = ["function ", "class ", "const ", "let "].iter().find_map(|word| line.strip_prefix(word));
-            let name =
-                given.and_then(|given| given.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next());
+            let declaration = ["function ", "class ", "const ", "let "].iter().find_map(|word| line.strip_prefix(word));
+            let name = declaration.and_then(|declaration| {
+                declaration.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next()
+            });
             if let Some(name) = name.filter(|name| !name.is_empty()) {
                 let other = names.insert(name, module);
-                assert!(other.is_none(), "{module} and {other:?} both have `{name}`");
+                assert!(other.is_none(), "{module} and {other:?} both define `{name}`");
             }
         }
     }

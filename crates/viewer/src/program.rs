@@ -1,39 +1,41 @@
-//! How hints and reproduction commands name the programs of the testbed.
+//! Program names for use in hints and reproduction commands.
 
 use std::fmt;
 use std::path::Path;
 use std::sync::LazyLock;
 
-/// A program of the testbed. It displays as the words that start it here: a cargo command such as `cargo classroom` if cargo
-/// started this process inside a checkout, and otherwise the name of the installed binary.
+/// One of the testbed's binaries.
+///
+/// Displays as the command that starts it: a cargo command such as `cargo classroom` if cargo started this process
+/// inside a checkout, and the name of the installed binary otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Program(&'static str);
 
 impl Program {
-    /// The basic commands.
+    /// The main command-line tool.
     pub const SCHISM: Program = Program("schism");
-    /// Lessons and the playground.
+    /// The binary for lessons and the playground.
     pub const CLASSROOM: Program = Program("schism-classroom");
-    /// Other engines, planted bugs and searches.
+    /// The binary for other Raft engines, injected bugs and fuzzing.
     pub const EXPERIMENTS: Program = Program("schism-experiments");
-    /// Nodes in any language, and the course.
+    /// The binary for nodes written in any language, and for the course.
     pub const NODES: Program = Program("schism-nodes");
-    /// Real processes.
+    /// The binary that tests real processes.
     pub const REAL: Program = Program("schism-real");
 
-    /// The program that is running, by the name under which it was started.
+    /// Returns the running program, as identified by `argv[0]`.
     pub fn current() -> Program {
         static NAME: LazyLock<Option<String>> =
             LazyLock::new(|| Some(Path::new(&std::env::args_os().next()?).file_stem()?.to_str()?.to_owned()));
         NAME.as_deref().map_or(Program::SCHISM, Program)
     }
 
-    /// The name of the binary, for a command that is run elsewhere.
+    /// Returns the name of the binary, for commands that are run outside the checkout.
     pub fn name(self) -> &'static str {
         self.0
     }
 
-    /// The command line that runs the program with `arguments`, which must be quoted already.
+    /// Returns the command line that runs the program with `arguments`, which must already be shell-quoted.
     pub fn command(self, arguments: &str) -> String {
         // The alias `cargo real` includes the subcommand.
         if self == Program::REAL && is_in_checkout() && arguments.split(' ').next() == Some("real") {
@@ -42,15 +44,17 @@ impl Program {
         format!("{self} {arguments}").trim_end().to_owned()
     }
 
-    /// The command that installs the program; `None` if it is running, or if cargo builds it on demand.
+    /// Returns the command that installs the program, or `None` if it is the running program or cargo builds it on
+    /// demand.
     pub fn install_command(self) -> Option<String> {
         let package = if self == Program::SCHISM { "schism-cli" } else { self.0 };
-        // No program compiles without the flag, and a packaged crate cannot carry it.
+        // Every binary needs this flag, and a published crate cannot set it.
         (self != Program::current() && !is_in_checkout())
             .then(|| format!("RUSTFLAGS=--cfg=tokio_unstable cargo install {package}"))
     }
 
-    /// Lines to append to a message that names the program: its [`install_command`](Program::install_command), if it has one.
+    /// Returns installation instructions to append to a message, or an empty string if there is no
+    /// [`install_command`](Program::install_command).
     pub fn install_hint(self) -> String {
         self.install_command().map_or(String::new(), |install| format!("\nTo install `{self}`:\n  {install}"))
     }
@@ -70,7 +74,7 @@ impl fmt::Display for Program {
     }
 }
 
-/// Whether cargo started this process in a directory in which the aliases of the repository are defined.
+/// Returns `true` if cargo started this process in a directory where the repository's cargo aliases are defined.
 fn is_in_checkout() -> bool {
     static FOUND: LazyLock<bool> = LazyLock::new(|| {
         let has_aliases = |directory: &Path| {

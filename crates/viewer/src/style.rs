@@ -1,80 +1,84 @@
-//! How text is set: colour, character set and width. Nothing here looks at the terminal; the caller decides.
+//! Text styling: colour, character set and line width. The caller is responsible for detecting terminal capabilities.
 
-use schism_check::history::visible::visible;
+use schism_check::history::escape::escape_control_chars;
 use std::borrow::Cow;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
-/// The width everything is set for, in columns.
-pub const WIDTH: usize = 80;
+/// The output width, in columns.
+pub const LINE_WIDTH: usize = 80;
 
-/// What the terminal can show.
+/// The capabilities of the output terminal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Style {
-    /// ANSI colours.
+pub struct TerminalStyle {
+    /// Whether to use ANSI colours.
     pub colour: bool,
-    /// Characters beyond ASCII.
+    /// Whether to use non-ASCII characters.
     pub unicode: bool,
 }
 
-/// The meaning of a piece of text, which decides its colour.
+/// The semantic role of a piece of text, which determines its colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tone {
-    /// A heading.
+pub enum Highlight {
+    /// A heading, shown in bold.
     Strong,
-    /// As it should be.
+    /// A success, shown in green.
     Good,
-    /// As it should not be.
+    /// A failure, shown in red.
     Bad,
-    /// To be noticed.
+    /// A warning, shown in yellow.
     Warn,
-    /// Of less interest.
+    /// Secondary information, shown dimmed.
     Dim,
 }
 
-impl Tone {
-    /// Ends a tone.
-    const END: &str = "0";
-    /// All that [`Style::paint`] writes.
-    const CODES: [&str; 6] = [Tone::END, "1", "32", "31", "33", "2"];
+impl Highlight {
+    /// The SGR code that resets all attributes.
+    const RESET: &str = "0";
+    /// All SGR codes that [`TerminalStyle::paint`] emits.
+    const CODES: [&str; 6] = [Highlight::RESET, "1", "32", "31", "33", "2"];
 
-    /// Its code in ECMA-48's SGR.
+    /// Returns the SGR code (ECMA-48).
     fn code(self) -> &'static str {
-        Tone::CODES[self as usize + 1]
+        Highlight::CODES[self as usize + 1]
     }
 }
 
-impl Style {
-    /// ASCII without colour: what a file, a pipe or an old terminal gets.
-    pub const PLAIN: Style = Style { colour: false, unicode: false };
+impl TerminalStyle {
+    /// ASCII without colour, for files, pipes and basic terminals.
+    pub const PLAIN: TerminalStyle = TerminalStyle { colour: false, unicode: false };
 
-    /// The text in the colour of its tone, or as it is.
-    pub fn paint(&self, tone: Tone, text: &str) -> String {
+    /// Applies `highlight` to `text` if colour is enabled.
+    pub fn paint(&self, highlight: Highlight, text: &str) -> String {
         if !self.colour {
             return text.to_string();
         }
-        format!("\x1b[{}m{text}\x1b[{}m", tone.code(), Tone::END)
+        format!("\x1b[{}m{text}\x1b[{}m", highlight.code(), Highlight::RESET)
     }
 
-    /// Painted text with all other control characters written out: names in it may come from an untrusted file.
-    pub fn shown<'t>(&self, text: &'t str) -> Cow<'t, str> {
+    /// Escapes all control characters except the colour codes emitted by [`paint`](Self::paint). The text may contain
+    /// names from an untrusted file.
+    pub fn sanitize<'t>(&self, text: &'t str) -> Cow<'t, str> {
         if !self.colour {
-            return visible(text);
+            return escape_control_chars(text);
         }
-        let mut shown = String::with_capacity(text.len());
+        let mut output = String::with_capacity(text.len());
         let mut rest = text;
         while let Some(at) = rest.find('\x1b') {
             let (before, escape) = rest.split_at(at);
-            let ours = Tone::CODES.iter().map(|code| format!("\x1b[{code}m")).find(|ours| escape.starts_with(ours));
-            let taken = ours.as_ref().map_or(1, String::len);
-            shown += &visible(before);
-            shown += &ours.unwrap_or_else(|| visible(&escape[..1]).into_owned());
+            let own_code = Highlight::CODES
+                .iter()
+                .map(|code| format!("\x1b[{code}m"))
+                .find(|own_code| escape.starts_with(own_code));
+            let taken = own_code.as_ref().map_or(1, String::len);
+            output += &escape_control_chars(before);
+            output += &own_code.unwrap_or_else(|| escape_control_chars(&escape[..1]).into_owned());
             rest = &escape[taken..];
         }
-        Cow::Owned(shown + &visible(rest))
+        Cow::Owned(output + &escape_control_chars(rest))
     }
 
-    /// The text with every character that the terminal cannot show replaced.
-    pub fn plain_text(&self, text: &str) -> String {
+    /// Replaces non-ASCII characters with `?` unless Unicode is enabled.
+    pub fn replace_unsupported_chars(&self, text: &str) -> String {
         if self.unicode {
             return text.to_string();
         }
@@ -82,47 +86,47 @@ impl Style {
     }
 }
 
-/// Breaks text at spaces into lines of at most `width` columns, all but the first indented by `indent`.
-/// A word longer than a line stays whole. The text begins at the left edge: [`hang`] is for one that follows a name.
+/// Wraps `text` at spaces to `width` columns, indenting all lines but the first by `indent`.
+///
+/// Words longer than a line are not split. Use [`wrap_with_prefix`] if the text follows a label.
 pub fn wrap(text: &str, width: usize, indent: usize) -> String {
     fill("", text, width, indent)
 }
 
-/// `lead` as it is, and behind it the text, broken into lines of [`WIDTH`] columns, all but the first indented by
-/// `indent`: an entry of a list.
-pub fn hang(lead: &str, text: &str, indent: usize) -> String {
-    fill(lead, text, WIDTH, indent)
+/// Wraps `text` to [`LINE_WIDTH`] columns, starting with `prefix` and indenting subsequent lines by `indent`.
+pub fn wrap_with_prefix(prefix: &str, text: &str, indent: usize) -> String {
+    fill(prefix, text, LINE_WIDTH, indent)
 }
 
-fn fill(lead: &str, text: &str, width: usize, indent: usize) -> String {
+fn fill(prefix: &str, text: &str, width: usize, indent: usize) -> String {
     // textwrap would keep the line breaks and the indentation of the source.
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
     if words.is_empty() {
-        return lead.into();
+        return prefix.into();
     }
     let indent = " ".repeat(indent);
     let options = options(width).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(&words, options.initial_indent(lead).subsequent_indent(&indent))
+    textwrap::fill(&words, options.initial_indent(prefix).subsequent_indent(&indent))
 }
 
-/// Breaks a name at its hyphens and spaces into lines of at most `width` columns. A part longer than a line stays whole.
-pub fn broken_name(name: &str, width: usize) -> Vec<String> {
+/// Wraps a name at hyphens and spaces to `width` columns. Segments longer than a line are not split.
+pub fn wrap_name(name: &str, width: usize) -> Vec<String> {
     textwrap::wrap(name, options(width)).into_iter().map(Cow::into_owned).collect()
 }
 
-/// The algorithms are named because their defaults depend on features that another crate may enable.
+/// Sets the algorithms explicitly, because their defaults depend on features that another crate may enable.
 fn options<'a>(width: usize) -> Options<'a> {
     let options = Options::new(width).break_words(false);
     options.word_separator(WordSeparator::AsciiSpace).wrap_algorithm(WrapAlgorithm::FirstFit)
 }
 
-/// A count with its noun: `1 kill`, `2 kills`.
-pub fn count(number: u64, noun: &str) -> String {
+/// Formats a count with a singular or plural noun: `1 fault`, `2 faults`.
+pub fn pluralize(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Simulated nanoseconds as seconds with milliseconds: `4.210 s`.
-pub fn seconds(ns: u64) -> String {
+/// Formats nanoseconds as seconds with millisecond precision: `4.210 s`.
+pub fn format_seconds(ns: u64) -> String {
     format!("{}.{:03} s", ns / 1_000_000_000, ns / 1_000_000 % 1000)
 }
 
@@ -131,26 +135,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn our_colours_stay_and_a_strangers_escapes_are_written_out() {
-        let colour = Style { colour: true, unicode: true };
-        let painted = colour.paint(Tone::Bad, "k\x1b[2J");
-        assert_eq!(colour.shown(&painted), "\x1b[31mk\\u001b[2J\x1b[0m");
-        assert_eq!(Style::PLAIN.shown("k\x1b[31m"), "k\\u001b[31m");
-        for tone in [Tone::Strong, Tone::Good, Tone::Bad, Tone::Warn, Tone::Dim] {
-            let painted = colour.paint(tone, "text");
-            assert_eq!(colour.shown(&painted), painted);
+    fn sanitize_keeps_own_colours_and_escapes_other_sequences() {
+        let colour = TerminalStyle { colour: true, unicode: true };
+        let painted = colour.paint(Highlight::Bad, "k\x1b[2J");
+        assert_eq!(colour.sanitize(&painted), "\x1b[31mk\\u001b[2J\x1b[0m");
+        assert_eq!(TerminalStyle::PLAIN.sanitize("k\x1b[31m"), "k\\u001b[31m");
+        for highlight in [Highlight::Strong, Highlight::Good, Highlight::Bad, Highlight::Warn, Highlight::Dim] {
+            let painted = colour.paint(highlight, "text");
+            assert_eq!(colour.sanitize(&painted), painted);
         }
     }
 
     #[test]
-    fn a_name_is_broken_at_its_hyphens_only() {
-        assert_eq!(broken_name("primary-backup-async", 16), ["primary-backup-", "async"]);
-        assert_eq!(broken_name("raft", 2), ["raft"]);
-        assert_eq!(broken_name("split-brain", 40), ["split-brain"]);
+    fn names_wrap_only_at_hyphens() {
+        assert_eq!(wrap_name("primary-backup-async", 16), ["primary-backup-", "async"]);
+        assert_eq!(wrap_name("raft", 2), ["raft"]);
+        assert_eq!(wrap_name("split-brain", 40), ["split-brain"]);
     }
 
     #[test]
-    fn wrapped_lines_fit_and_lose_nothing() {
+    fn wrapped_lines_fit_and_preserve_all_words() {
         let text = "a certificate names both operations and the nodes that acknowledged them ".repeat(4);
         let wrapped = wrap(&text, 40, 4);
         assert!(wrapped.lines().all(|line| line.chars().count() <= 40), "{wrapped}");
@@ -160,35 +164,38 @@ mod tests {
     }
 
     #[test]
-    fn every_line_behind_a_lead_is_as_wide_as_the_first() {
+    fn prefixed_lines_use_the_full_width() {
         let text = "one two three four five ".repeat(20);
-        let hung = hang(&format!("{:30}", "name"), &text, 30);
-        let lines: Vec<_> = hung.lines().collect();
+        let wrapped = wrap_with_prefix(&format!("{:30}", "name"), &text, 30);
+        let lines: Vec<_> = wrapped.lines().collect();
         let (last, full) = lines.split_last().unwrap();
-        // The longest word has five letters: a line with room for one more was broken too early.
-        assert!(full.iter().all(|line| (WIDTH - 5..=WIDTH).contains(&line.len())), "{hung}");
-        assert!(last.len() <= WIDTH && lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))), "{hung}");
-        let joined = hung.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
+        // The longest word has five letters, so a line with room for another word was wrapped too early.
+        assert!(full.iter().all(|line| (LINE_WIDTH - 5..=LINE_WIDTH).contains(&line.len())), "{wrapped}");
+        assert!(
+            last.len() <= LINE_WIDTH && lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))),
+            "{wrapped}"
+        );
+        let joined = wrapped.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
         assert_eq!(joined, text.trim());
     }
 
     #[test]
-    fn a_lead_stays_without_text_and_before_a_long_word() {
-        assert_eq!(hang("name  ", " ", 6), "name  ");
-        let word = "x-".repeat(WIDTH);
-        assert_eq!(hang("name  ", &format!("{word}\n  end"), 6), format!("name  {word}\n      end"));
+    fn prefix_is_kept_for_empty_text_and_long_words() {
+        assert_eq!(wrap_with_prefix("name  ", " ", 6), "name  ");
+        let word = "x-".repeat(LINE_WIDTH);
+        assert_eq!(wrap_with_prefix("name  ", &format!("{word}\n  end"), 6), format!("name  {word}\n      end"));
     }
 
     #[test]
-    fn one_is_singular() {
-        assert_eq!([0, 1, 2].map(|number| count(number, "cut")), ["0 cuts", "1 cut", "2 cuts"]);
+    fn pluralize_uses_singular_only_for_one() {
+        assert_eq!([0, 1, 2].map(|number| pluralize(number, "run")), ["0 runs", "1 run", "2 runs"]);
     }
 
     #[test]
     fn plain_style_is_ascii_without_escapes() {
-        assert_eq!(Style::PLAIN.paint(Tone::Bad, "x"), "x");
-        assert_eq!(Style::PLAIN.plain_text("Zürich"), "Z?rich");
-        let coloured = Style { colour: true, unicode: true };
-        assert_eq!(coloured.paint(Tone::Bad, "x"), "\x1b[31mx\x1b[0m");
+        assert_eq!(TerminalStyle::PLAIN.paint(Highlight::Bad, "x"), "x");
+        assert_eq!(TerminalStyle::PLAIN.replace_unsupported_chars("Zürich"), "Z?rich");
+        let coloured = TerminalStyle { colour: true, unicode: true };
+        assert_eq!(coloured.paint(Highlight::Bad, "x"), "\x1b[31mx\x1b[0m");
     }
 }

@@ -1,4 +1,4 @@
-"""Step 2: leaders are elected by a majority, one in each term (Raft paper, 5.2). A leader says so to whom asks."""
+"""Step 2: a majority elects at most one leader per term (Raft paper, section 5.2)."""
 
 from node import Error, Node
 
@@ -12,26 +12,26 @@ class Elections:
 
     def start(self):
         node.role(self.role, self.term)
-        self.wait_for_leader()
+        self.reset_election_timer()
 
     def majority(self):
         return len(node.ids) // 2 + 1
 
-    # What later steps fill in.
+    # Hooks for later steps.
 
     def save_vote(self):
-        """Called before anybody is told what the term or the vote is now."""
+        """Called before the new term or vote is sent to any other node."""
 
     def position(self):
-        """The term and the index of the log's last entry: who votes for whom depends on it (5.4.1)."""
+        """Returns the term and index of the last log entry, which determine votes (section 5.4.1)."""
         return [0, 0]
 
-    def led(self):
-        """Called when this node has won."""
+    def became_leader(self):
+        """Called when this node wins an election."""
         self.heartbeat()
 
-    def deposed(self):
-        """Called when it leads no more."""
+    def stepped_down(self):
+        """Called when this node stops being leader."""
 
     def heartbeat(self):
         node.broadcast(type="heartbeat", term=self.term)
@@ -39,7 +39,7 @@ class Elections:
 
     # Candidates.
 
-    def wait_for_leader(self):
+    def reset_election_timer(self):
         low, high = node.timing["election_min_ms"], node.timing["election_max_ms"]
         node.after(node.random.uniform(low, high), "election", self.campaign)
 
@@ -48,67 +48,67 @@ class Elections:
         self.leader, self.votes = None, {node.id}
         self.become("candidate")
         self.save_vote()
-        self.wait_for_leader()
+        self.reset_election_timer()
         node.broadcast(type="request_vote", term=self.term, position=self.position())
 
     def on_request_vote_reply(self, src, body):
-        self.see(body["term"])
+        self.observe_term(body["term"])
         if self.role == "candidate" and body["term"] == self.term and body["granted"]:
             self.votes.add(src)
             if len(self.votes) >= self.majority():
                 self.leader = node.id
                 self.become("leader")
                 node.stop("election")
-                self.led()
+                self.became_leader()
 
-    # Everybody.
+    # All roles.
 
     def become(self, role):
         if self.role == "leader" and role != "leader":
             node.stop("heartbeat")
-            self.deposed()
+            self.stepped_down()
         self.role = role
         node.role(role, self.term)
 
-    def see(self, term):
-        """A term that somebody speaks of: a later one ends what this node was in its own."""
+    def observe_term(self, term):
+        """Steps down to follower if `term` is higher than the current term."""
         if term > self.term:
             self.term, self.voted_for, self.leader = term, None, None
             self.save_vote()
             if self.role == "leader":
-                self.wait_for_leader()
+                self.reset_election_timer()
             self.become("follower")
 
-    def grants(self, src, body):
-        is_current = body["position"] >= self.position()
-        return body["term"] == self.term and self.voted_for in (None, src) and is_current
+    def should_grant_vote(self, src, body):
+        is_up_to_date = body["position"] >= self.position()
+        return body["term"] == self.term and self.voted_for in (None, src) and is_up_to_date
 
     def on_request_vote(self, src, body):
-        self.see(body["term"])
-        granted = self.grants(src, body)
+        self.observe_term(body["term"])
+        granted = self.should_grant_vote(src, body)
         if granted:
             self.voted_for = src
             self.save_vote()
-            self.wait_for_leader()
+            self.reset_election_timer()
         node.send(src, type="request_vote_reply", term=self.term, granted=granted)
 
-    def follows(self, src, term):
-        """Whether this comes from the leader of this term, or of a later one."""
-        self.see(term)
+    def accept_leader(self, src, term):
+        """Follows `src` and returns True, unless its term is stale."""
+        self.observe_term(term)
         if term < self.term:
             return False
         if self.role != "follower":
             self.become("follower")
         self.leader = src
-        self.wait_for_leader()
+        self.reset_election_timer()
         return True
 
     def on_heartbeat(self, src, body):
-        if not self.follows(src, body["term"]):
+        if not self.accept_leader(src, body["term"]):
             node.send(src, type="heartbeat_reply", term=self.term)
 
     def on_heartbeat_reply(self, src, body):
-        self.see(body["term"])
+        self.observe_term(body["term"])
 
     # Clients.
 

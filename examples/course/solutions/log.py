@@ -1,4 +1,4 @@
-"""Step 3: operations go into a log, which a majority has before anybody is answered (Raft paper, 5.3 and 5.4)."""
+"""Step 3: a majority logs each operation before it is acknowledged (Raft paper, sections 5.3 and 5.4)."""
 
 from elections import Elections, node, run
 from store import Store, command
@@ -7,20 +7,20 @@ from store import Store, command
 class Log(Elections):
     def __init__(self):
         super().__init__()
-        # Entry i is log[i - base - 1]. Nothing is ever cut off at the front before step 5, so base is 0 until then.
+        # Entry i is log[i - base - 1]. The base stays 0 until step 5 adds compaction.
         self.base, self.base_term, self.log = 0, 0, []
         self.store = Store()
         self.commit = self.applied = 0
         self.next, self.match, self.waiting = {}, {}, {}
         self.is_flushing = False
 
-    # What later steps fill in.
+    # Hooks for later steps.
 
     def save_entry(self, index, entry):
-        """An entry was appended, or with None removed."""
+        """Called when an entry is appended, or removed if `entry` is None."""
 
     def sync(self):
-        """Called before anybody is told that entries are in the log."""
+        """Called before log entries are replicated or acknowledged."""
 
     # The log.
 
@@ -28,7 +28,7 @@ class Log(Elections):
         return self.base + len(self.log)
 
     def term_at(self, index):
-        """None: there is no such entry here, or it was cut off."""
+        """Returns the term of an entry, or None if it does not exist or was compacted."""
         if index == self.base:
             return self.base_term
         at = index - self.base - 1
@@ -48,19 +48,19 @@ class Log(Elections):
 
     # Leaders.
 
-    def led(self):
+    def became_leader(self):
         self.next = {peer: self.last() + 1 for peer in node.peers}
         self.match = {peer: 0 for peer in node.peers}
-        # What earlier terms left is committed with an entry of this one (5.4.2).
+        # A no-op entry in the new term commits the entries of earlier terms (section 5.4.2).
         self.append([self.term, None])
         self.heartbeat()
 
-    def deposed(self):
-        # What waits may yet be committed by another leader: no answer is the right one.
+    def stepped_down(self):
+        # Another leader may still commit the pending operations, so their outcome is unknown. Do not respond.
         self.waiting = {}
 
-    def soon(self):
-        """Several operations of one instant go out together."""
+    def schedule_flush(self):
+        """Batches the operations that arrive at the same instant."""
         if not self.is_flushing:
             self.is_flushing = True
             node.after(0, "flush", self.heartbeat)
@@ -80,25 +80,25 @@ class Log(Elections):
             peer, type="append_entries", term=self.term, before=before, before_term=self.term_at(before),
             entries=self.log[before - self.base :], commit=self.commit,
         )
-        # Sent on without waiting: if this is lost, the next does not fit, and the peer says what it lacks.
+        # Pipeline optimistically. If this message is lost, the peer rejects the next one and reports what it lacks.
         self.next[peer] = self.last() + 1
 
     def on_append_entries_reply(self, src, body):
-        self.see(body["term"])
+        self.observe_term(body["term"])
         if self.role != "leader" or body["term"] != self.term:
             return
         if body["has"] is not None:
             self.match[src] = max(self.match[src], body["has"])
             self.next[src] = max(self.next[src], self.match[src] + 1)
-            self.advance()
+            self.advance_commit()
         elif body["lacks"] < self.next[src]:
             self.next[src] = max(body["lacks"], self.match[src] + 1)
-            # Otherwise the reply may be an old one, and the next heartbeat is soon enough.
+            # Otherwise the reply may be stale, so wait for the next heartbeat.
             if body["lacks"] > self.match[src]:
                 self.replicate(src)
 
-    def advance(self):
-        """What a majority has is committed, if it is of this term (5.4.2)."""
+    def advance_commit(self):
+        """Commits the highest entry stored on a majority, if it is from the current term (section 5.4.2)."""
         index = sorted([self.last(), *self.match.values()], reverse=True)[self.majority() - 1]
         if index > self.commit and self.term_at(index) == self.term:
             self.commit = index
@@ -108,9 +108,9 @@ class Log(Elections):
 
     def on_append_entries(self, src, body):
         before, entries = body["before"], body["entries"]
-        if not self.follows(src, body["term"]):
+        if not self.accept_leader(src, body["term"]):
             return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=0)
-        if not self.fits(before, body["before_term"]):
+        if not self.log_matches(before, body["before_term"]):
             return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=self.retry_from(before))
         for index, entry in enumerate(entries, before + 1):
             if index > self.base and self.term_at(index) != entry[0]:
@@ -124,14 +124,14 @@ class Log(Elections):
         node.send(src, type="append_entries_reply", term=self.term, has=has, lacks=0)
 
     def retry_from(self, before):
-        """Skips a conflicting term at once (5.3). With one round trip per entry, duplicated messages would multiply in each."""
+        """Skips a whole conflicting term (section 5.3). Backing off by one entry would multiply duplicated messages."""
         index = min(before, self.last() + 1)
         while index > self.commit + 1 and self.term_at(index - 1) == self.term_at(index):
             index -= 1
         return index
 
-    def fits(self, before, term):
-        # What was cut off is committed, and so the same everywhere.
+    def log_matches(self, before, term):
+        # Compacted entries are committed and therefore identical on all nodes.
         return before < self.base or self.term_at(before) == term
 
     # The store.
@@ -141,11 +141,11 @@ class Log(Elections):
             self.applied += 1
             operation = self.log[self.applied - self.base - 1][1]
             message = self.waiting.pop(self.applied, None)
-            answer = self.carry_out(operation) if operation else None
-            if message and answer:
-                node.reply(message, **answer)
+            response = self.execute(operation) if operation else None
+            if message and response:
+                node.reply(message, **response)
 
-    def carry_out(self, operation):
+    def execute(self, operation):
         if operation[0] == "read":
             return self.store.read(operation[1])
         return self.store.execute(*operation)
@@ -157,7 +157,7 @@ class Log(Elections):
         operation = ["read", str(message["body"]["key"])] if is_read else command(message)
         self.append([self.term, operation])
         self.waiting[self.last()] = message
-        self.soon()
+        self.schedule_flush()
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Step 4: what was promised survives a kill and a loss of power (Raft paper, figure 2: persistent state)."""
+"""Step 4: acknowledged state survives crashes and power loss (Raft paper, figure 2, persistent state)."""
 
 from elections import node, run
 from log import Log

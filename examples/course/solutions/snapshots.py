@@ -1,4 +1,4 @@
-"""Step 5: snapshots keep the log short (Raft paper, 7), and reads need no entry of their own (dissertation, 6.4)."""
+"""Step 5: snapshots compact the log (Raft paper, section 7), and reads bypass it (dissertation, section 6.4)."""
 
 from elections import node, run
 from persistence import Persistent
@@ -10,8 +10,8 @@ SNAPSHOT_AFTER = 100  # entries
 class Snapshots(Persistent):
     def __init__(self):
         super().__init__()
-        # A read waits until a majority has answered a message that was sent after it came.
-        self.round, self.heard, self.reads, self.first_of_term = 0, {}, [], 0
+        # A read waits until a majority has responded to a message sent after the read arrived.
+        self.round, self.acked_round, self.reads, self.first_of_term = 0, {}, [], 0
 
     # Snapshots.
 
@@ -32,7 +32,7 @@ class Snapshots(Persistent):
         self.store = Store(snapshot["kv"], snapshot["sessions"])
 
     def save_snapshot(self, snapshot):
-        """In this order: if only the beginning of it survives, that is sound too."""
+        """Saves the snapshot before removing entries, so that any surviving prefix of the writes is consistent."""
         node.save("snapshot", snapshot)
         for index in range(self.base + 1, min(snapshot["index"], self.last()) + 1):
             node.save(f"log/{index}", None)
@@ -54,10 +54,10 @@ class Snapshots(Persistent):
 
     def on_install_snapshot(self, src, body):
         snapshot = body["snapshot"]
-        if not self.follows(src, body["term"]):
+        if not self.accept_leader(src, body["term"]):
             return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=0)
         if snapshot["index"] > self.commit:
-            # What follows an entry that the snapshot contradicts goes before the snapshot is there.
+            # If the snapshot conflicts with the log, remove the later entries before saving it.
             if self.term_at(snapshot["index"]) != snapshot["term"]:
                 self.truncate(snapshot["index"] + 1)
             kept = self.log[snapshot["index"] - self.base :]
@@ -68,13 +68,13 @@ class Snapshots(Persistent):
 
     # Reads.
 
-    def led(self):
-        self.round, self.heard = 0, {peer: 0 for peer in node.peers}
+    def became_leader(self):
+        self.round, self.acked_round = 0, {peer: 0 for peer in node.peers}
         self.first_of_term = self.last() + 1
-        super().led()
+        super().became_leader()
 
-    def deposed(self):
-        super().deposed()
+    def stepped_down(self):
+        super().stepped_down()
         for message, _, _ in self.reads:
             self.refuse(message)
         self.reads = []
@@ -86,27 +86,27 @@ class Snapshots(Persistent):
             node.broadcast(type="still_leader", term=self.term, round=self.round)
 
     def on_still_leader(self, src, body):
-        self.follows(src, body["term"])
+        self.accept_leader(src, body["term"])
         node.send(src, type="still_leader_reply", term=self.term, round=body["round"])
 
     def on_still_leader_reply(self, src, body):
-        self.see(body["term"])
+        self.observe_term(body["term"])
         if self.role == "leader" and body["term"] == self.term:
-            self.heard[src] = max(self.heard[src], body["round"])
-            self.answer_reads()
+            self.acked_round[src] = max(self.acked_round[src], body["round"])
+            self.serve_reads()
 
     def serve(self, message):
         if self.role == "leader" and message["body"]["type"] == "read":
-            # Until an entry of its own term is committed, a leader does not know what is.
+            # A leader does not know the commit index until it has committed an entry in its own term.
             if self.commit < self.first_of_term:
                 return self.refuse(message)
             self.reads.append((message, self.commit, self.round + 1))
-            return self.soon()
+            return self.schedule_flush()
         super().serve(message)
 
-    def answer_reads(self):
-        heard = sorted([self.round, *self.heard.values()], reverse=True)[self.majority() - 1]
-        ready = [read for read in self.reads if read[1] <= self.applied and read[2] <= heard]
+    def serve_reads(self):
+        acked_round = sorted([self.round, *self.acked_round.values()], reverse=True)[self.majority() - 1]
+        ready = [read for read in self.reads if read[1] <= self.applied and read[2] <= acked_round]
         self.reads = [read for read in self.reads if read not in ready]
         for message, _, _ in ready:
             node.reply(message, **self.store.read(str(message["body"]["key"])))

@@ -1,4 +1,4 @@
-"""The store itself, and what makes an operation take effect once, however many copies of it arrive."""
+"""The key-value state machine, with client sessions that deduplicate requests."""
 
 from node import Error
 
@@ -6,19 +6,19 @@ from node import Error
 class Store:
     def __init__(self, kv=None, sessions=None):
         self.kv = dict(kv or {})
-        self.sessions = dict(sessions or {})  # client -> [the number of its last operation, what it was answered]
+        self.sessions = dict(sessions or {})  # client -> [number of its last operation, response]
 
     def execute(self, client, op, kind, key, *values):
-        """The answer to an operation; None if its client has gone on to a later one."""
-        last, answer = self.sessions.get(client, (-1, None))
+        """Executes an operation at most once. Returns its response, or None if the client has sent a later one."""
+        last, response = self.sessions.get(client, (-1, None))
         if op < last:
             return None
         if op > last:
-            answer = self.change(kind, key, values)
-            self.sessions[client] = [op, answer]
-        return answer
+            response = self.apply_update(kind, key, values)
+            self.sessions[client] = [op, response]
+        return response
 
-    def change(self, kind, key, values):
+    def apply_update(self, kind, key, values):
         found = self.kv.get(key)
         if kind == "cas" and found != values[0]:
             code = Error.KEY_DOES_NOT_EXIST if found is None else Error.PRECONDITION_FAILED
@@ -34,7 +34,7 @@ class Store:
 
 
 def command(message):
-    """A request to change something, as `Store.execute` takes it."""
+    """Converts a write or cas request into the arguments of `Store.execute`."""
     body = message["body"]
     values = [body["value"]] if body["type"] == "write" else [body["from"], body["to"]]
     return [message["src"], body["op"], body["type"], str(body["key"]), *values]

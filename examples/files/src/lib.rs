@@ -1,1 +1,1 @@
-//! All that there is to see lies in `tests/`.
+//! This crate has no library code. The examples are in `tests/`.

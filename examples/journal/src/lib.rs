@@ -1,1 +1,1 @@
-//! Nothing: the service is in its test.
+//! This crate has no library code. The service is in `tests/chaos.rs`.

@@ -1,4 +1,4 @@
-//! A log on one node, and the test that it keeps every record.
+//! A single-node log, and a test that it never loses a record.
 
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;
@@ -6,62 +6,62 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-/// The log. What this value holds outlives a process, as a disk does.
+/// The log service. Its fields survive process restarts, like a disk.
 #[derive(Default)]
 struct Journal {
     disk: Arc<Mutex<Vec<u64>>>,
-    forgets: bool,
+    is_volatile: bool,
 }
 
-/// A connection: each request is a line, and so is its answer.
+/// Serves one connection. Each request and each response is one line.
 async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<u64>>>) -> io::Result<()> {
-    let (requests, mut answers) = stream.into_split();
+    let (requests, mut responses) = stream.into_split();
     let mut requests = BufReader::new(requests).lines();
     while let Some(line) = requests.next_line().await? {
-        let answer = {
+        let response = {
             let mut log = log.lock().unwrap();
             match serde_json::from_str(&line)? {
                 LogOp::Append(record) => {
                     log.push(record);
-                    LogAnswer::Appended(Some(log.len() as u64 - 1))
+                    LogResponse::Appended(Some(log.len() as u64 - 1))
                 }
-                LogOp::Read { from } => LogAnswer::Records(log.iter().copied().skip(from as usize).collect()),
+                LogOp::Read { from } => LogResponse::Records(log.iter().copied().skip(from as usize).collect()),
             }
         };
-        answers.write_all(format!("{}\n", serde_json::to_string(&answer)?).as_bytes()).await?;
+        responses.write_all(format!("{}\n", serde_json::to_string(&response)?).as_bytes()).await?;
     }
     Ok(())
 }
 
 impl Service for Journal {
-    type Object = Log;
+    type Model = Log;
 
-    fn object(&self) -> Log {
+    fn model(&self) -> Log {
         Log
     }
 
-    async fn node(self: Arc<Self>, _: Host) {
-        let log = if self.forgets { Arc::default() } else { self.disk.clone() };
+    async fn run_node(self: Arc<Self>, _: Host) {
+        let log = if self.is_volatile { Arc::default() } else { self.disk.clone() };
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(serve(stream, log.clone()));
         }
     }
 
-    async fn call(&self, _: &Host, call: Call<'_, LogOp>) -> Answer<LogAnswer> {
+    async fn call(&self, _: &Host, call: CallRequest<'_, LogOp>) -> CallResult<LogResponse> {
         if call.node != "n1" {
-            return Answer::Refused { instead: Some("n1".into()) };
+            return CallResult::Refused { leader_hint: Some("n1".into()) };
         }
         let mut stream = match TcpStream::connect("n1:80").await {
             Ok(stream) => BufReader::new(stream),
             Err(error) => return error.into(),
         };
-        let (request, mut answer) = (serde_json::to_string(call.op).unwrap() + "\n", String::new());
+        let (request, mut response) = (serde_json::to_string(call.op).unwrap() + "\n", String::new());
         match stream.write_all(request.as_bytes()).await {
-            Ok(()) if stream.read_line(&mut answer).await.is_ok_and(|length| length > 0) => {
-                Answer::Ok(serde_json::from_str(&answer).unwrap())
+            Ok(()) if stream.read_line(&mut response).await.is_ok_and(|length| length > 0) => {
+                CallResult::Ok(serde_json::from_str(&response).unwrap())
             }
-            _ => Answer::Unknown,
+            _ => CallResult::Unknown,
         }
     }
 }
@@ -72,17 +72,17 @@ fn every_record_is_kept() -> Journal {
 }
 
 #[schism::test]
-#[ignore = "fails: that is what it is kept for"]
+#[ignore = "expected to fail"]
 fn kept_in_memory() -> Journal {
-    Journal { forgets: true, ..Journal::default() }
+    Journal { is_volatile: true, ..Journal::default() }
 }
 
 #[schism::test(nodes = 3)]
-async fn a_kill_takes_no_record(cluster: Cluster<Journal>) -> Result<(), Unanswered> {
+async fn crash_loses_no_record(cluster: Cluster<Journal>) -> Result<(), ClientError> {
     cluster.call("n1", LogOp::Append(7)).await?;
-    cluster.kill("n1");
+    cluster.crash("n1");
     assert!(cluster.call("n1", LogOp::Append(8)).await.is_err());
     cluster.restart("n1");
-    assert_eq!(cluster.call_any(LogOp::Read { from: 0 }).await?, LogAnswer::Records(vec![7]));
+    assert_eq!(cluster.call_any(LogOp::Read { from: 0 }).await?, LogResponse::Records(vec![7]));
     Ok(())
 }

@@ -1,35 +1,35 @@
-//! The tutorial tells the truth: its commands are run, their output is compared, and its excerpts are those of the
-//! files it describes. `BLESS=1 cargo test --test tutorial` writes down what the commands print now.
+//! Checks the tutorial by running its commands, comparing their output and matching its excerpts against the source
+//! files. `BLESS=1 cargo test --test tutorial` updates the output.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-fn page() -> PathBuf {
+fn tutorial_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/TESTING.md")
 }
 
-/// Runs a command as it would be pasted, here; its standard output.
+/// Runs a shell command in this package's directory and returns its standard output.
 fn run(command: &str) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).current_dir(env!("CARGO_MANIFEST_DIR"));
     for variable in ["CI", "SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_REPLAY", "SCHISM_SAVE", "NEXTEST"] {
         shell.env_remove(variable);
     }
-    // Shrunk anew, whatever an earlier run has left.
+    // Shrink again instead of reusing the result of an earlier run.
     shell.env("SCHISM_SHRINK", "8000");
     let output = shell.output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
-    assert!(!text.is_empty(), "`{command}` prints nothing: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(!text.is_empty(), "`{command}` printed nothing: {}", String::from_utf8_lossy(&output.stderr));
     text
 }
 
-/// Output without what differs from run to run, such as libtest's remark on a test that takes long on this machine.
-fn steady(output: &str) -> String {
+/// Normalizes the parts of the output that vary between runs, such as libtest's warning about slow tests.
+fn normalize(output: &str) -> String {
     let target = std::env::current_exe().unwrap().ancestors().nth(3).unwrap().display().to_string();
-    let said = output.lines().filter(|line| !line.contains(" has been running for over "));
-    let mut lines: Vec<String> = said.map(|line| line.replace(&target, "target")).collect();
+    let kept_lines = output.lines().filter(|line| !line.contains(" has been running for over "));
+    let mut lines: Vec<String> = kept_lines.map(|line| line.replace(&target, "target")).collect();
     for line in &mut lines {
-        // A recorded run's file ends with a digest, which changes with whatever moves an event.
+        // The name of a recording ends with a digest, which changes whenever any event does.
         if let Some(at) = line.find("-shrunk-") {
             line.replace_range(at + 8..at + 16, "0a1b2c3d");
         }
@@ -40,13 +40,13 @@ fn steady(output: &str) -> String {
     lines.join("\n").trim().to_owned()
 }
 
-/// The position of each block of one language on the page.
-fn blocks(text: &str, language: &str) -> Vec<std::ops::Range<usize>> {
+/// Returns the byte range of each fenced code block in the given language.
+fn code_blocks(text: &str, language: &str) -> Vec<std::ops::Range<usize>> {
     let fence = format!("```{language}\n");
     let mut found = Vec::new();
     let mut from = 0;
     while let Some(start) = text[from..].find(&fence).map(|at| from + at + fence.len()) {
-        let end = start + text[start..].find("```").expect("a block ends");
+        let end = start + text[start..].find("```").expect("unterminated code block");
         found.push(start..end);
         from = end;
     }
@@ -54,31 +54,31 @@ fn blocks(text: &str, language: &str) -> Vec<std::ops::Range<usize>> {
 }
 
 #[test]
-fn the_page_shows_what_its_commands_print() {
-    let text = std::fs::read_to_string(page()).unwrap();
-    let mut now = text.clone();
-    let consoles = blocks(&text, "console");
+fn tutorial_shows_the_actual_command_output() {
+    let text = std::fs::read_to_string(tutorial_path()).unwrap();
+    let mut updated = text.clone();
+    let consoles = code_blocks(&text, "console");
     assert!(consoles.len() >= 3);
-    // From the end, so that earlier places stay where they are.
+    // Replace from the end so that the earlier ranges stay valid.
     for block in consoles.into_iter().rev() {
         let command = text[block.clone()].lines().next().and_then(|line| line.strip_prefix("$ ")).unwrap();
-        now.replace_range(block, &format!("$ {command}\n{}\n", steady(&run(command))));
+        updated.replace_range(block, &format!("$ {command}\n{}\n", normalize(&run(command))));
     }
-    // The only failure on the page is the one that is kept; everything else it shows passes.
-    for block in blocks(&now, "console") {
-        let fails = now[block.clone()].contains("FAILED");
-        assert_eq!(fails, now[block.clone()].contains("kept_in_memory fails"), "{}", &now[block.clone()]);
+    // Only the intentionally failing test may fail.
+    for block in code_blocks(&updated, "console") {
+        let fails = updated[block.clone()].contains("FAILED");
+        assert_eq!(fails, updated[block.clone()].contains("kept_in_memory failed"), "{}", &updated[block.clone()]);
     }
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(page(), now).unwrap();
+        std::fs::write(tutorial_path(), updated).unwrap();
     } else {
-        assert!(now == text, "docs/TESTING.md is not what its commands print; BLESS=1 writes:\n{now}");
+        assert!(updated == text, "the tutorial differs from the output of its commands; BLESS=1 would write:\n{updated}");
     }
 }
 
 #[test]
-fn the_page_quotes_the_code_as_it_is() {
-    let text = std::fs::read_to_string(page()).unwrap();
+fn tutorial_excerpts_match_the_source() {
+    let text = std::fs::read_to_string(tutorial_path()).unwrap();
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let code = [
         "journal/tests/chaos.rs",
@@ -88,44 +88,44 @@ fn the_page_quotes_the_code_as_it_is() {
         "../crates/nodes/tests/nodes/attribute.rs",
     ]
     .map(|name| std::fs::read_to_string(examples.join(name)).unwrap());
-    let quotes = blocks(&text, "rust");
+    let quotes = code_blocks(&text, "rust");
     assert!(quotes.len() >= 7);
     for quote in quotes {
         let quote = &text[quote];
-        assert!(code.iter().any(|code| code.contains(quote)), "in no test that is run:\n{quote}");
+        assert!(code.iter().any(|code| code.contains(quote)), "this excerpt is not part of any test:\n{quote}");
     }
 }
 
-/// The lines that libtest captured of a failing test.
-fn said(output: &str) -> Vec<&str> {
+/// Returns the lines that libtest captured from a failing test.
+fn captured_lines(output: &str) -> Vec<&str> {
     let (_, rest) = output.split_once("stdout ----\n").unwrap_or_else(|| panic!("nothing failed: {output}"));
     rest.lines().take_while(|line| !line.is_empty()).collect()
 }
 
 #[test]
-fn a_failure_fits_on_a_screen_and_its_commands_reproduce_it() {
+fn failure_report_fits_on_a_screen_and_is_reproducible() {
     let output = run("cargo test --test chaos -- --ignored");
-    let lines = said(&output);
+    let lines = captured_lines(&output);
     assert!(lines.len() <= 15, "{lines:#?}");
     assert!(lines[0].contains("linearizability"), "{lines:#?}");
-    for label in ["again:", "smaller:"] {
+    for label in ["reproduce:", "minimized:"] {
         let command = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
         let again = run(command);
-        assert!(said(&again)[0].contains("linearizability"), "{again}");
+        assert!(captured_lines(&again)[0].contains("linearizability"), "{again}");
     }
 }
 
 #[test]
 #[ignore = "needs cargo-nextest"]
-fn nextest_gets_a_command_of_its_own() {
+fn reproduce_command_uses_nextest_under_nextest() {
     let run = |command: &str| {
         let output = Command::new("sh").args(["-c", command]).current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
-        assert!(!output.status.success(), "{command} passes");
+        assert!(!output.status.success(), "{command} passed unexpectedly");
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let first = run("cargo nextest run --test chaos --run-ignored only");
     let command =
-        first.lines().find_map(|line| line.trim().strip_prefix("again:")).unwrap_or_else(|| panic!("{first}"));
+        first.lines().find_map(|line| line.trim().strip_prefix("reproduce:")).unwrap_or_else(|| panic!("{first}"));
     assert!(command.contains("cargo nextest run -p journal"), "{command}");
-    assert!(run(command).contains("kept_in_memory fails under seed"));
+    assert!(run(command).contains("kept_in_memory failed with seed"));
 }

@@ -1,51 +1,52 @@
-//! A node's durable state: its promises, and the states it accepted. Clones share it, as processes share a disk.
+//! The durable state of a node: its promises and accepted states. Clones share the state, as restarted processes share
+//! a disk.
 
 use crate::messages::{Accept, Accepted, Ballot, Prepare, Promise};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The acceptor of every lock on one node.
+/// The Paxos acceptor for all locks on one node.
 #[derive(Debug, Clone, Default)]
 pub struct Acceptor {
-    locks: Arc<Mutex<BTreeMap<String, Kept>>>,
+    locks: Arc<Mutex<BTreeMap<String, AcceptorSlot>>>,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Kept {
+struct AcceptorSlot {
     promised: Ballot,
     accepted: Option<Accept>,
 }
 
 impl Acceptor {
-    fn locks(&self) -> MutexGuard<'_, BTreeMap<String, Kept>> {
+    fn locks(&self) -> MutexGuard<'_, BTreeMap<String, AcceptorSlot>> {
         self.locks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Promises `ballot`, unless a higher one was promised before.
     pub fn prepare(&self, Prepare { lock, ballot }: Prepare) -> Promise {
         let mut locks = self.locks();
-        let kept = locks.entry(lock).or_default();
-        kept.promised = kept.promised.max(ballot);
-        Promise { promised: kept.promised, accepted: kept.accepted.clone() }
+        let slot = locks.entry(lock).or_default();
+        slot.promised = slot.promised.max(ballot);
+        Promise { promised: slot.promised, accepted: slot.accepted.clone() }
     }
 
     /// Accepts a state, unless a higher ballot was promised.
     pub fn accept(&self, accept: Accept) -> Accepted {
         let mut locks = self.locks();
-        let kept = locks.entry(accept.lock.clone()).or_default();
-        if accept.ballot >= kept.promised {
-            kept.promised = accept.ballot;
-            kept.accepted = Some(accept);
+        let slot = locks.entry(accept.lock.clone()).or_default();
+        if accept.ballot >= slot.promised {
+            slot.promised = accept.ballot;
+            slot.accepted = Some(accept);
         }
-        Accepted { promised: kept.promised }
+        Accepted { promised: slot.promised }
     }
 
-    /// A new ballot of `node`, above every ballot it has heard of, with this node's own promise. That promise survives
-    /// a restart, so a node cannot use a ballot twice.
-    pub fn next(&self, lock: &str, node: u64, heard: Ballot) -> (Ballot, Promise) {
+    /// Returns a new ballot for `node` that is higher than any it has seen, with this node's own promise. The promise
+    /// survives restarts, so a node never reuses a ballot.
+    pub fn next_ballot(&self, lock: &str, node: u64, highest_seen: Ballot) -> (Ballot, Promise) {
         let mut locks = self.locks();
-        let kept = locks.entry(lock.to_owned()).or_default();
-        kept.promised = Ballot { round: kept.promised.round.max(heard.round) + 1, node };
-        (kept.promised, Promise { promised: kept.promised, accepted: kept.accepted.clone() })
+        let slot = locks.entry(lock.to_owned()).or_default();
+        slot.promised = Ballot { round: slot.promised.round.max(highest_seen.round) + 1, node };
+        (slot.promised, Promise { promised: slot.promised, accepted: slot.accepted.clone() })
     }
 }

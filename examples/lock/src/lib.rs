@@ -1,15 +1,15 @@
-//! Locks with fencing tokens, replicated over three nodes: any node answers, a majority decides.
+//! Locks with fencing tokens, replicated over three nodes. Any node serves requests, and a majority must agree.
 //!
-//! Each lock is its own register, in the manner of CASPaxos (Rystsov, <https://arxiv.org/abs/1802.07000>): a node reads
-//! the lock's state from a majority, changes it, and has a majority accept the result, under a ballot that no other
-//! attempt uses. There is no leader to depose and no log to compact; a read takes the same two round trips.
+//! Each lock is a separate register, as in CASPaxos (Rystsov, <https://arxiv.org/abs/1802.07000>). A node reads the
+//! lock's state from a majority, changes it, and has a majority accept the result under a unique ballot. There is no
+//! leader and no log. A read takes the same two round trips as a write.
 //!
-//! * [`messages`]: the messages on the wire.
+//! * [`messages`]: the wire format.
 //! * [`acceptor`]: a node's durable state.
-//! * [`proposer`]: changes that a majority accepts.
-//! * [`service`]: both as gRPC services.
+//! * [`proposer`]: the protocol that changes a lock.
+//! * [`service`]: the gRPC services.
 //!
-//! A lock never expires. One that its holder left behind is freed by a release in that holder's name.
+//! Locks never expire. An abandoned lock must be released on behalf of its holder.
 
 pub mod acceptor;
 pub mod messages;
@@ -19,23 +19,23 @@ pub mod service;
 /// The code that tonic generates from `build.rs`.
 pub mod wire {
     #![allow(clippy::all)]
-    /// For clients.
+    /// The client API.
     pub mod locks {
         include!(concat!(env!("OUT_DIR"), "/lock.Locks.rs"));
     }
-    /// For calls between nodes.
+    /// The RPCs between nodes.
     pub mod acceptors {
         include!(concat!(env!("OUT_DIR"), "/lock.Acceptors.rs"));
     }
 }
 
-/// Mistakes that such services were shipped with. Each is one line of this crate.
+/// A bug that can be injected into the service. Real services have shipped with each of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mistake {
-    /// A node grants a lock as soon as its own disk has it, whether or not the others do.
-    GrantedAlone,
-    /// A node keeps what it promised and accepted in memory only, and loses it at a restart.
-    Forgets,
-    /// A release frees a lock even if another client holds it by now.
-    ReleasesAnyones,
+pub enum InjectedBug {
+    /// A node grants a lock once its own acceptor has it, without waiting for a majority.
+    GrantsWithoutQuorum,
+    /// The acceptor state is kept only in memory and is lost on restart.
+    VolatileAcceptor,
+    /// A release frees a lock even if another client now holds it.
+    ReleaseIgnoresHolder,
 }

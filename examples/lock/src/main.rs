@@ -1,4 +1,4 @@
-//! Three nodes in one process, over TCP: one client takes a lock, and another learns who holds it.
+//! Runs three nodes in one process over TCP. One client acquires a lock, and the others learn who holds it.
 
 use lock::acceptor::Acceptor;
 use lock::messages::Request;
@@ -20,17 +20,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for listener in &listeners {
         channels.push(Endpoint::from_shared(format!("http://{}", listener.local_addr()?))?.connect_lazy());
     }
-    for (at, listener) in listeners.into_iter().enumerate() {
+    for (index, listener) in listeners.into_iter().enumerate() {
         let mut peers = channels.clone();
-        peers.remove(at);
-        let node = Proposer { node: at as u64 + 1, acceptor: Acceptor::default(), peers, mistake: None };
+        peers.remove(index);
+        let node = Proposer { node: index as u64 + 1, acceptor: Acceptor::default(), peers, bug: None };
         let incoming = TcpListenerStream::new(listener);
         tokio::spawn(Server::builder().add_routes(routes(node)).serve_with_incoming(incoming));
     }
     for (holder, channel) in (1..).zip(channels) {
         let request = Request { lock: "billing".into(), holder, session: holder, sequence: 1 };
-        let standing = LocksClient::new(channel).acquire(request).await?.into_inner();
-        println!("{holder} asks for `billing`: held by {:?}, token {}", standing.holder, standing.token);
+        let status = LocksClient::new(channel).acquire(request).await?.into_inner();
+        println!("{holder} requested `billing`: held by {:?}, token {}", status.holder, status.token);
     }
     Ok(())
 }

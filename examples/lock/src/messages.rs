@@ -1,67 +1,67 @@
-//! The messages on the wire.
+//! The gRPC messages.
 
-/// A client's request about a lock.
+/// A client's request to acquire, release or inspect a lock.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Request {
     /// The lock's name.
     #[prost(string, tag = "1")]
     pub lock: String,
-    /// The holder that acquires or releases the lock: a name that is used for one hold only. Not used to inspect.
+    /// The holder that acquires or releases the lock, which is unique to one acquisition. Ignored by `inspect`.
     #[prost(uint64, tag = "2")]
     pub holder: u64,
-    /// The client's session. Session and sequence identify a request: one that arrives twice is carried out once.
+    /// The client's session. The session and sequence number identify a request for deduplication.
     #[prost(uint64, tag = "3")]
     pub session: u64,
-    /// The number of the request in its session, ascending.
+    /// The sequence number of the request within its session.
     #[prost(uint64, tag = "4")]
     pub sequence: u64,
 }
 
-/// The state of a lock after a request. It was granted if the holder is the one that asked.
+/// The state of a lock after a request. An acquire succeeded if the requester is the holder.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Standing {
-    /// The holder; absent if the lock is free.
+pub struct LockStatus {
+    /// The holder, or `None` if the lock is free.
     #[prost(uint64, optional, tag = "1")]
     pub holder: Option<u64>,
-    /// The number of grants so far: the fencing token of the latest hold.
+    /// The fencing token of the latest grant, which is the number of grants so far.
     #[prost(uint64, tag = "2")]
     pub token: u64,
 }
 
-/// A number that belongs to one attempt of one node.
+/// A Paxos ballot, which is unique to one attempt of one node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub struct Ballot {
-    /// Compared first.
+    /// The round number, which is compared first.
     #[prost(uint64, tag = "1")]
     pub round: u64,
-    /// Compared second: rounds of two nodes may be the same.
+    /// The proposing node, which breaks ties between equal rounds.
     #[prost(uint64, tag = "2")]
     pub node: u64,
 }
 
-/// A lock as it is replicated.
+/// The replicated state of a lock.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct State {
-    /// Its holder and its token.
+pub struct LockState {
+    /// The holder and the fencing token.
     #[prost(message, required, tag = "1")]
-    pub standing: Standing,
-    /// The last request of each session that was carried out, and its answer.
+    pub status: LockStatus,
+    /// The last executed request of each session, and its response.
     #[prost(btree_map = "uint64, message", tag = "2")]
-    pub sessions: std::collections::BTreeMap<u64, Told>,
+    pub sessions: std::collections::BTreeMap<u64, CachedResponse>,
 }
 
-/// The answer to a session's last request.
+/// The cached response to a session's last request.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Told {
-    /// The request's number.
+pub struct CachedResponse {
+    /// The sequence number of the request.
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
-    /// The answer.
+    /// The response.
     #[prost(message, required, tag = "2")]
-    pub standing: Standing,
+    pub status: LockStatus,
 }
 
-/// Asks for a promise to accept nothing with a lower ballot.
+/// A request for a promise not to accept any lower ballot.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Prepare {
     /// The lock's name.
@@ -72,10 +72,10 @@ pub struct Prepare {
     pub ballot: Ballot,
 }
 
-/// The answer to [`Prepare`].
+/// The response to [`Prepare`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Promise {
-    /// The promised ballot: the one that was asked for, or a higher one.
+    /// The promised ballot: the requested one, or a higher one.
     #[prost(message, required, tag = "1")]
     pub promised: Ballot,
     /// The state that this node accepted last, if any.
@@ -83,7 +83,7 @@ pub struct Promise {
     pub accepted: Option<Accept>,
 }
 
-/// Asks a node to accept a state.
+/// A request to accept a state.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Accept {
     /// The lock's name.
@@ -94,10 +94,10 @@ pub struct Accept {
     pub ballot: Ballot,
     /// The lock's state.
     #[prost(message, required, tag = "3")]
-    pub state: State,
+    pub state: LockState,
 }
 
-/// The answer to [`Accept`].
+/// The response to [`Accept`].
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Accepted {
     /// The ballot that was accepted, or a higher one that was promised instead.

@@ -1,15 +1,15 @@
-//! A node's gRPC services.
+//! The gRPC services of a node.
 
-use crate::Mistake;
+use crate::InjectedBug;
 use crate::acceptor::Acceptor;
-use crate::messages::{Accept, Accepted, Prepare, Promise, Request, Standing, State, Told};
-use crate::proposer::{Failed, Proposer};
+use crate::messages::{Accept, Accepted, Prepare, Promise, Request, LockStatus, LockState, CachedResponse};
+use crate::proposer::{ChangeError, Proposer};
 use crate::wire::acceptors::acceptors_server::{Acceptors, AcceptorsServer};
 use crate::wire::locks::locks_server::{Locks, LocksServer};
 use tonic::service::Routes;
 use tonic::{Response, Status};
 
-/// Everything that a node serves.
+/// Returns the routes for all services of a node.
 pub fn routes(proposer: Proposer) -> Routes {
     let acceptor = proposer.acceptor.clone();
     Routes::new(LocksServer::new(proposer)).add_service(AcceptorsServer::new(acceptor))
@@ -27,56 +27,56 @@ impl Acceptors for Acceptor {
 }
 
 impl Proposer {
-    /// Carries a request out once, however often it arrives.
-    async fn once(&self, request: Request, change: impl Fn(&mut Standing)) -> Result<Response<Standing>, Status> {
+    /// Executes a request at most once, even if it arrives repeatedly.
+    async fn execute_once(&self, request: Request, change: impl Fn(&mut LockStatus)) -> Result<Response<LockStatus>, Status> {
         let Request { lock, session, sequence, .. } = request;
-        let change = |state: &mut State| {
-            if let Some(told) = state.sessions.get(&session).filter(|told| told.sequence >= sequence) {
-                return told.standing;
+        let change = |state: &mut LockState| {
+            if let Some(cached) = state.sessions.get(&session).filter(|cached| cached.sequence >= sequence) {
+                return cached.status;
             }
-            change(&mut state.standing);
-            state.sessions.insert(session, Told { sequence, standing: state.standing });
-            state.standing
+            change(&mut state.status);
+            state.sessions.insert(session, CachedResponse { sequence, status: state.status });
+            state.status
         };
         match self.change(&lock, change).await {
-            Ok(standing) => Ok(Response::new(standing)),
-            // gRPC itself never makes this status, so a client that gets it knows that this service sent it.
-            Err(Failed::NotDone) => Err(Status::aborted("no majority; nothing was done")),
-            Err(Failed::Unknown) => Err(Status::unknown("no majority in time; it may have been done, or may yet be")),
+            Ok(status) => Ok(Response::new(status)),
+            // gRPC never generates this status itself, so the client knows that the service sent it.
+            Err(ChangeError::NotApplied) => Err(Status::aborted("no majority; nothing was done")),
+            Err(ChangeError::Unknown) => Err(Status::unknown("no majority in time; it may have been done, or may yet be")),
         }
     }
 }
 
 #[tonic::async_trait]
 impl Locks for Proposer {
-    async fn acquire(&self, request: tonic::Request<Request>) -> Result<Response<Standing>, Status> {
+    async fn acquire(&self, request: tonic::Request<Request>) -> Result<Response<LockStatus>, Status> {
         let request = request.into_inner();
         let holder = request.holder;
-        let grant = move |standing: &mut Standing| {
-            if standing.holder.is_none() {
-                *standing = Standing { holder: Some(holder), token: standing.token + 1 };
+        let grant = move |status: &mut LockStatus| {
+            if status.holder.is_none() {
+                *status = LockStatus { holder: Some(holder), token: status.token + 1 };
             }
         };
-        self.once(request, grant).await
+        self.execute_once(request, grant).await
     }
 
-    async fn release(&self, request: tonic::Request<Request>) -> Result<Response<Standing>, Status> {
+    async fn release(&self, request: tonic::Request<Request>) -> Result<Response<LockStatus>, Status> {
         let request = request.into_inner();
-        let (holder, is_unchecked) = (request.holder, self.mistake == Some(Mistake::ReleasesAnyones));
-        let free = move |standing: &mut Standing| {
-            if standing.holder == Some(holder) || is_unchecked {
-                standing.holder = None;
+        let (holder, is_unchecked) = (request.holder, self.bug == Some(InjectedBug::ReleaseIgnoresHolder));
+        let free = move |status: &mut LockStatus| {
+            if status.holder == Some(holder) || is_unchecked {
+                status.holder = None;
             }
         };
-        self.once(request, free).await
+        self.execute_once(request, free).await
     }
 
-    async fn inspect(&self, request: tonic::Request<Request>) -> Result<Response<Standing>, Status> {
-        // A later read must not see an older state, so a majority accepts what was read, too.
-        let read = |state: &mut State| state.standing;
+    async fn inspect(&self, request: tonic::Request<Request>) -> Result<Response<LockStatus>, Status> {
+        // A later read must not see an older state, so write the state back to a majority.
+        let read = |state: &mut LockState| state.status;
         match self.change(&request.into_inner().lock, read).await {
-            Ok(standing) => Ok(Response::new(standing)),
-            Err(Failed::NotDone | Failed::Unknown) => Err(Status::aborted("no majority; nothing was read")),
+            Ok(status) => Ok(Response::new(status)),
+            Err(ChangeError::NotApplied | ChangeError::Unknown) => Err(Status::aborted("no majority; nothing was read")),
         }
     }
 }

@@ -1,6 +1,6 @@
-//! A gateway in front of the meter, which tries again when the meter does not answer.
+//! A gateway that retries requests when the meter does not respond.
 
-use crate::{Answer, IDEMPOTENCY_KEY, text};
+use crate::{HttpResponse, IDEMPOTENCY_KEY, text_response};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
@@ -9,58 +9,59 @@ use hyper_util::rt::TokioIo;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// How many times a request is tried.
-const TRIES: u32 = 3;
-/// The time that the meter has to answer one try.
-const PATIENCE: Duration = Duration::from_millis(250);
+const MAX_ATTEMPTS: u32 = 3;
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Which requests the gateway tries again.
+/// The policy that determines which requests the gateway retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Retry {
-    /// As first shipped: every request that was not answered in time is sent again, unchanged.
-    Blindly,
-    /// Only a request with an idempotency key is sent again, with its key. (So is a read.)
-    IfNamed,
+pub enum RetryPolicy {
+    /// Retries every request that times out, without an idempotency key. This is the original, buggy behaviour.
+    Always,
+    /// Retries only reads and requests with an idempotency key, and forwards the key.
+    IfIdempotent,
 }
 
-/// Passes a request on to the meter, over connections that `dial` opens.
-pub async fn forward<B, C, F>(request: &Request<B>, retry: Retry, dial: impl Fn() -> F) -> Answer
+/// Forwards a request to the meter over connections opened by `dial`.
+///
+/// # Panics
+/// Panics if the request's path is not a valid URI on its own.
+pub async fn forward<B, C, F>(request: &Request<B>, retry: RetryPolicy, dial: impl Fn() -> F) -> HttpResponse
 where
     C: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     F: Future<Output = std::io::Result<C>>,
 {
-    let key = request.headers().get(IDEMPOTENCY_KEY).filter(|_| retry == Retry::IfNamed);
-    let is_repeatable = retry == Retry::Blindly || key.is_some() || request.method().is_safe();
-    let tries = if is_repeatable { TRIES } else { 1 };
-    let path: Uri = request.uri().path().parse().expect("a path of a request is a URI");
-    for _ in 0..tries {
+    let key = request.headers().get(IDEMPOTENCY_KEY).filter(|_| retry == RetryPolicy::IfIdempotent);
+    let is_repeatable = retry == RetryPolicy::Always || key.is_some() || request.method().is_safe();
+    let attempts = if is_repeatable { MAX_ATTEMPTS } else { 1 };
+    let path: Uri = request.uri().path().parse().expect("a request path is a valid URI");
+    for _ in 0..attempts {
         let mut copy = Request::builder().method(request.method()).uri(path.clone()).header("host", "meter");
         if let Some(key) = key {
             copy = copy.header(IDEMPOTENCY_KEY, key);
         }
         let copy = copy.body(Empty::new()).expect("the parts come from a request");
-        if let Ok(Some(answer)) = tokio::time::timeout(PATIENCE, once(copy, dial())).await {
-            return answer;
+        if let Ok(Some(response)) = tokio::time::timeout(ATTEMPT_TIMEOUT, send_once(copy, dial())).await {
+            return response;
         }
     }
-    text(StatusCode::GATEWAY_TIMEOUT, "the meter does not answer\n")
+    text_response(StatusCode::GATEWAY_TIMEOUT, "the meter does not answer\n")
 }
 
-/// One try: one connection, one exchange.
-async fn once<C>(request: Request<Empty<Bytes>>, dialing: impl Future<Output = std::io::Result<C>>) -> Option<Answer>
+/// Sends a request on a new connection. Returns `None` on any failure.
+async fn send_once<C>(request: Request<Empty<Bytes>>, dialing: impl Future<Output = std::io::Result<C>>) -> Option<HttpResponse>
 where
     C: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (mut sender, connection) = http1::handshake(TokioIo::new(dialing.await.ok()?)).await.ok()?;
     let exchange = async {
-        let answer = sender.send_request(request).await.ok()?;
-        let status = answer.status();
-        Some(text(status, answer.into_body().collect().await.ok()?.to_bytes()))
+        let response = sender.send_request(request).await.ok()?;
+        let status = response.status();
+        Some(text_response(status, response.into_body().collect().await.ok()?.to_bytes()))
     };
-    // The connection is driven here, beside the exchange, and ends with it.
+    // Drive the connection alongside the exchange, and drop it afterwards.
     tokio::select! {
         biased;
-        answer = exchange => answer,
+        response = exchange => response,
         _ = connection => None,
     }
 }

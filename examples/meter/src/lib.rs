@@ -1,8 +1,8 @@
-//! Meters usage over HTTP: how much has each customer consumed?
+//! An HTTP service that meters the usage of each customer.
 //!
-//! `POST /CUSTOMER/AMOUNT` adds to a customer's account and returns the new total; `GET /CUSTOMER` returns the total.
-//! [`meter`] keeps the accounts, [`gateway`] is in front of it and hides its short outages. Both work over any
-//! connection they are given: TCP in `main.rs`, a simulated network in `tests/`.
+//! `POST /CUSTOMER/AMOUNT` adds to a customer's account and returns the new total. `GET /CUSTOMER` returns the total.
+//! [`meter`] stores the accounts, and [`gateway`] masks its short outages. Both work over any connection: TCP in
+//! `main.rs` and a simulated network in `tests/`.
 
 pub mod gateway;
 pub mod meter;
@@ -17,33 +17,33 @@ use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// The type of every answer.
-pub type Answer = Response<Full<Bytes>>;
+/// An HTTP response with an in-memory body.
+pub type HttpResponse = Response<Full<Bytes>>;
 
-/// Names a request across all its tries, so that it is carried out once.
+/// The header that identifies a request across retries, so that it is executed once.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// Serves one connection until it ends.
+/// Serves one connection until it closes.
 ///
 /// # Errors
-/// When the connection breaks.
+/// Returns an error if the connection fails.
 pub async fn serve<F>(
     connection: impl AsyncRead + AsyncWrite + Unpin,
-    answer: impl Fn(Request<Incoming>) -> F,
+    handler: impl Fn(Request<Incoming>) -> F,
 ) -> hyper::Result<()>
 where
-    F: Future<Output = Answer>,
+    F: Future<Output = HttpResponse>,
 {
     let service = service_fn(|request| {
-        let answering = answer(request);
-        async move { Ok::<_, Infallible>(answering.await) }
+        let response = handler(request);
+        async move { Ok::<_, Infallible>(response.await) }
     });
     http1::Builder::new().auto_date_header(false).serve_connection(TokioIo::new(connection), service).await
 }
 
-/// An answer of plain text.
-pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
-    let mut answer = Response::new(Full::new(body.into()));
-    *answer.status_mut() = status;
-    answer
+/// Builds a plain-text response.
+pub fn text_response(status: StatusCode, body: impl Into<Bytes>) -> HttpResponse {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    response
 }

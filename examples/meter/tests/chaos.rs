@@ -1,15 +1,15 @@
-//! Usage is counted once, whatever the network does.
+//! Tests that usage is counted exactly once under network and process faults.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use meter::gateway::{Retry, forward};
+use meter::gateway::{RetryPolicy, forward};
 use meter::meter::Accounts;
 use meter::{IDEMPOTENCY_KEY, serve};
 use schism::check::linearizability::model::Model;
-use schism::harness::{Answer, Call, Object, Service};
+use schism::harness::{CallResult, CallRequest, WorkloadModel, Service};
 use schism::host::Host;
 use schism::kv;
 use serde::Serialize;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 struct Account;
 
 #[derive(Debug, Clone)]
-enum Ask {
+enum AccountOp {
     Add { customer: u64, amount: u64 },
     Total { customer: u64 },
 }
@@ -29,127 +29,127 @@ struct Total(u64);
 
 impl Model for Account {
     type State = u64;
-    type Op = Ask;
+    type Op = AccountOp;
     type Ret = Total;
 
     fn initial(&self) -> u64 {
         0
     }
 
-    fn step(&self, total: &u64, ask: &Ask, answer: Option<&Total>) -> Option<u64> {
-        let after = match ask {
-            Ask::Add { amount, .. } => total + amount,
-            Ask::Total { .. } => *total,
+    fn step(&self, total: &u64, op: &AccountOp, response: Option<&Total>) -> Option<u64> {
+        let after = match op {
+            AccountOp::Add { amount, .. } => total + amount,
+            AccountOp::Total { .. } => *total,
         };
-        answer.is_none_or(|answer| answer.0 == after).then_some(after)
+        response.is_none_or(|response| response.0 == after).then_some(after)
     }
 
-    fn key(&self, ask: &Ask) -> u64 {
-        match ask {
-            Ask::Add { customer, .. } | Ask::Total { customer } => *customer,
+    fn key(&self, op: &AccountOp) -> u64 {
+        match op {
+            AccountOp::Add { customer, .. } | AccountOp::Total { customer } => *customer,
         }
     }
 
-    fn is_read(&self, ask: &Ask) -> bool {
-        matches!(ask, Ask::Total { .. })
+    fn is_read(&self, op: &AccountOp) -> bool {
+        matches!(op, AccountOp::Total { .. })
     }
 }
 
-impl Object for Account {
-    /// Writes in the script add 1 to 9 to an account; reads return its total.
-    fn operation(&self, op: &kv::Op) -> Ask {
+impl WorkloadModel for Account {
+    /// Maps scripted writes to additions of 1 to 9, and reads to queries of the total.
+    fn map_operation(&self, op: &kv::Op) -> AccountOp {
         let customer = u64::from(op.key().0);
-        match op.written() {
-            Some(value) => Ask::Add { customer, amount: 1 + value % 9 },
-            None => Ask::Total { customer },
+        match op.written_value() {
+            Some(value) => AccountOp::Add { customer, amount: 1 + value % 9 },
+            None => AccountOp::Total { customer },
         }
     }
 }
 
-/// The meter on n1, the gateway on n2.
+/// The service, with the meter on n1 and the gateway on n2.
 struct Meter {
     accounts: Accounts,
-    retry: Retry,
+    retry: RetryPolicy,
 }
 
 impl Meter {
-    fn new(retry: Retry) -> Meter {
+    fn new(retry: RetryPolicy) -> Meter {
         Meter { accounts: Accounts::default(), retry }
     }
 }
 
 impl Service for Meter {
-    type Object = Account;
+    type Model = Account;
 
-    fn object(&self) -> Account {
+    fn model(&self) -> Account {
         Account
     }
 
-    async fn node(self: Arc<Self>, host: Host) {
+    async fn run_node(self: Arc<Self>, host: Host) {
         let listener = host.listen(80).expect("nothing else listens on this port");
         loop {
             let connection = listener.accept().await;
             let (meter, this) = (self.clone(), host.clone());
             host.spawn(async move {
-                let answer = async |request: Request<hyper::body::Incoming>| match this.name() {
-                    "n1" => meter.accounts.answer(&request),
+                let handler = async |request: Request<hyper::body::Incoming>| match this.name() {
+                    "n1" => meter.accounts.handle(&request),
                     _ => forward(&request, meter.retry, || this.connect("n1", 80)).await,
                 };
-                // A broken connection is for its client to handle.
-                let _ = serve(connection, answer).await;
+                // The client handles broken connections.
+                let _ = serve(connection, handler).await;
             });
         }
     }
 
-    async fn call(&self, client: &Host, call: Call<'_, Ask>) -> Answer<Total> {
+    async fn call(&self, client: &Host, call: CallRequest<'_, AccountOp>) -> CallResult<Total> {
         // All clients use the gateway.
         let connection = match client.connect("n2", 80).await {
             Ok(connection) => connection,
             Err(error) => return error.into(),
         };
         let request = match call.op {
-            Ask::Add { customer, amount } => Request::post(format!("/{customer}/{amount}")),
-            Ask::Total { customer } => Request::get(format!("/{customer}")),
+            AccountOp::Add { customer, amount } => Request::post(format!("/{customer}/{amount}")),
+            AccountOp::Total { customer } => Request::get(format!("/{customer}")),
         };
-        let request = request.header("host", "meter").header(IDEMPOTENCY_KEY, call.tag.to_string());
+        let request = request.header("host", "meter").header(IDEMPOTENCY_KEY, call.request_id.to_string());
         let request = request.body(Empty::<Bytes>::new()).expect("the request is well formed");
-        exchange(TokioIo::new(connection), request).await.unwrap_or(Answer::Unknown)
+        exchange(TokioIo::new(connection), request).await.unwrap_or(CallResult::Unknown)
     }
 
-    /// Every request carries an idempotency key, and the meter answers a key it knows from memory.
-    fn is_idempotent(&self, _ask: &Ask) -> bool {
+    /// Every request carries an idempotency key, and the meter caches the response to each key.
+    fn is_idempotent(&self, _op: &AccountOp) -> bool {
         true
     }
 }
 
-/// One request on one connection; `None` if there is no answer, or if the answer is an error.
+/// Sends one request on a connection. Returns `None` if there is no response or the response is an error.
 async fn exchange(
     connection: TokioIo<schism::host::stream::Stream>,
     request: Request<Empty<Bytes>>,
-) -> Option<Answer<Total>> {
+) -> Option<CallResult<Total>> {
     let (mut sender, connection) = http1::handshake(connection).await.ok()?;
     let exchange = async {
-        let answer = sender.send_request(request).await.ok()?;
-        let status = answer.status();
-        let body = answer.into_body().collect().await.ok()?.to_bytes();
+        let response = sender.send_request(request).await.ok()?;
+        let status = response.status();
+        let body = response.into_body().collect().await.ok()?.to_bytes();
         let total = || std::str::from_utf8(&body).ok()?.parse().ok().map(Total);
-        if status == StatusCode::OK { total().map(Answer::Ok) } else { None }
+        if status == StatusCode::OK { total().map(CallResult::Ok) } else { None }
     };
     tokio::select! {
         biased;
-        answer = exchange => answer,
+        response = exchange => response,
         _ = connection => None,
     }
 }
 
 #[schism::test(scenario = "sims/gateway.toml", seeds = 20)]
 fn usage_is_counted_once() -> Meter {
-    Meter::new(Retry::IfNamed)
+    Meter::new(RetryPolicy::IfIdempotent)
 }
 
-/// The gateway as it was first shipped. `docs/TESTING.md` shows how this test fails.
+/// The gateway with its original retry policy. The testing guide shows how this test fails.
 #[schism::test(scenario = "sims/gateway.toml", seeds = 20)]
-#[ignore = "fails: that is what it is kept for"]
+#[ignore = "expected to fail"]
 fn as_first_shipped() -> Meter {
-    Meter::new(Retry::Blindly)
+    Meter::new(RetryPolicy::Always)
 }

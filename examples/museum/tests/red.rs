@@ -1,28 +1,28 @@
-//! The lock file here has the last openraft with some of the bugs: their exhibits are red.
+//! Checks that the bugs of the openraft release pinned in this crate's lock file reproduce.
 
 use schism::run::{Options, run};
-use schism_experiments::museum::{Exhibit, exhibits};
+use schism_experiments::museum::{Reproduction, exhibits};
 
-/// The release of a crate in this crate's lock file.
-fn locked(engine: &str) -> &'static str {
+/// Returns the version of a crate in this crate's lock file.
+fn locked_version(engine: &str) -> &'static str {
     let package = format!("name = \"{engine}\"\nversion = \"");
     let (_, rest) = include_str!("../Cargo.lock").split_once(&package).expect("the lock file has the crate");
-    rest.split('"').next().expect("a version ends")
+    rest.split('"').next().expect("the version is terminated by a quote")
 }
 
 #[test]
-fn an_exhibit_is_red_on_the_last_release_that_has_its_bug() {
+fn reproductions_fail_on_the_last_release_with_the_bug() {
     schism_experiments::systems::register();
-    let here = |exhibit: &Exhibit| exhibit.label.engine == "openraft" && exhibit.label.bad == locked("openraft");
-    let red: Vec<Exhibit> = exhibits().into_iter().filter(here).collect();
-    assert!(red.len() >= 2, "the lock file has a release that exhibits are about");
-    for exhibit in red {
+    let is_for_locked_release = |exhibit: &Reproduction| exhibit.label.engine == "openraft" && exhibit.label.affected == locked_version("openraft");
+    let applicable: Vec<Reproduction> = exhibits().into_iter().filter(is_for_locked_release).collect();
+    assert!(applicable.len() >= 2, "expected reproductions for the release in the lock file");
+    for exhibit in applicable {
         let recorded = exhibit.recorded();
-        let system = recorded.system.parse().expect("an exhibit is of a system");
-        let outcome = run(&exhibit.scenario, system, recorded.seed, &Options::default()).expect("it runs").outcome;
+        let system = recorded.system.parse().expect("the recorded system exists");
+        let outcome = run(&exhibit.scenario, system, recorded.seed, &Options::default()).expect("the run failed").outcome;
         assert_eq!(outcome.failed_checks(), recorded.verdict.checks, "{}", exhibit.name());
-        let said =
-            outcome.violations.iter().any(|found| found.certificate.sentence == exhibit.label.certificate.trim());
-        assert!(said, "{}: its certificate is this run's", exhibit.name());
+        let has_certificate =
+            outcome.violations.iter().has_failed(|violation| violation.certificate.sentence == exhibit.label.certificate.trim());
+        assert!(has_certificate, "{}: the recorded certificate differs from this run's", exhibit.name());
     }
 }

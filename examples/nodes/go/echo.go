@@ -1,7 +1,7 @@
-// The smallest node: it answers every echo.
+// A minimal node that responds to every echo request.
 //
-//	cd examples/nodes/go && go build -o /tmp/echo echo.go node.go
-//	cargo nodes sweep split-brain --system nodes/echo:/tmp/echo --seeds 5
+// 	cd examples/nodes/go && go build -o /tmp/echo echo.go node.go
+// 	cargo nodes sweep split-brain --system nodes/echo:/tmp/echo --seeds 5
 package main
 
 func main() {

@@ -1,13 +1,13 @@
-// A node in lockstep with schism's simulator: copy this file beside yours. docs/NODES.md has the protocol.
+// A library for nodes that run in lockstep with schism. Copy it next to your program. See docs/NODES.md.
 //
-//	func main() {
-//		node := NewNode()
-//		node.On("echo", func(m Message) { node.Reply(m, Body{"type": "echo_ok", "echo": m.Body["echo"]}) })
-//		node.Run()
-//	}
+// 	func main() {
+// 		node := NewNode()
+// 		node.On("echo", func(m Message) { node.Reply(m, Body{"type": "echo_ok", "echo": m.Body["echo"]}) })
+// 		node.Run()
+// 	}
 //
-// Between two events a node does nothing: no goroutines, no clock of its own, no random numbers but node.Random, and no
-// ranging over a map, whose order differs from process to process.
+// A node must be idle between events. Do not use goroutines, the system clock or randomness other than node.Random, and
+// do not range over maps, whose order differs between processes.
 package main
 
 import (
@@ -17,12 +17,12 @@ import (
 	"os"
 )
 
-// Codes of errors, Maelstrom's.
+// Maelstrom error codes.
 const NotSupported, TemporarilyUnavailable, KeyDoesNotExist, PreconditionFailed = 10, 11, 20, 22
 
 type Body map[string]any
 
-// Message is what arrived. Numbers in it are json.Number.
+// Message is a received message. Its numbers have type json.Number.
 type Message struct {
 	Src, Dest string
 	Body      Body
@@ -40,8 +40,8 @@ type event struct {
 
 type Node struct {
 	ID         string
-	IDs, Peers []string // all nodes, and all but this one
-	Now        float64  // what this node's clock reads, in milliseconds; it may be wrong
+	IDs, Peers []string // all nodes, and all other nodes
+	Now        float64  // this node's clock, in milliseconds; it may be skewed
 	Disk       map[string]json.RawMessage
 	Timing     map[string]float64 // heartbeat_ms, election_min_ms, election_max_ms of the scenario
 	Random     *rand.Rand
@@ -58,7 +58,7 @@ func NewNode() *Node {
 
 func (n *Node) On(kind string, handler func(Message)) { n.handlers[kind] = handler }
 
-// What is called at the start, once ID, Peers, Disk and Timing are known.
+// OnInit registers the startup handler, which runs once ID, Peers, Disk and Timing are set.
 func (n *Node) OnInit(handler func()) { n.init = handler }
 
 func (n *Node) write(line any) {
@@ -84,25 +84,25 @@ func (n *Node) Error(m Message, code int, text string) {
 	n.Reply(m, Body{"type": "error", "code": code, "text": text})
 }
 
-// After sets the timer of this name; it replaces one of the same name.
+// After sets a named timer, replacing any timer with the same name.
 func (n *Node) After(ms float64, timer string, handler func()) {
 	n.timers[timer] = handler
 	n.write(Body{"timer": timer, "after": ms})
 }
 
-// Stop stops a timer.
+// Stop cancels a timer.
 func (n *Node) Stop(timer string) { n.write(Body{"timer": timer}) }
 
-// Save writes to the disk; nil removes. Without Sync a loss of power may undo it.
+// Save writes a key to disk, or removes it if value is nil. A power loss may undo this until Sync.
 func (n *Node) Save(key string, value any) { n.write(Body{"save": key, "value": value}) }
 
-// Sync makes durable what was saved. What is sent later leaves only after that.
+// Sync makes all previous saves durable. Later messages are sent after it completes.
 func (n *Node) Sync() { n.write(Body{"sync": true}) }
 
-// Role tells the page and the faults what this node is: "leader", "candidate", "follower" or a word of yours.
-func (n *Node) Role(word string, term int) { n.write(Body{"role": word, "term": term}) }
+// Role reports a role ("leader", "candidate", "follower" or your own) for the viewer and for fault targets.
+func (n *Node) Role(name string, term int) { n.write(Body{"role": name, "term": term}) }
 
-// Log says something for people.
+// Log writes a human-readable message to the simulator's log.
 func (n *Node) Log(text string) { n.write(Body{"log": text}) }
 
 func (n *Node) Run() {
@@ -144,7 +144,7 @@ func (n *Node) handle(e event) {
 		if handler := n.handlers[kind]; handler != nil {
 			handler(e.Message)
 		} else if e.Body["in_reply_to"] == nil {
-			n.Error(e.Message, NotSupported, "this node knows no "+kind)
+			n.Error(e.Message, NotSupported, "unsupported message type: "+kind)
 		}
 	}
 }

@@ -4,17 +4,17 @@ import java.util.*;
 import java.util.function.Consumer;
 
 /**
- * A node in lockstep with schism's simulator: copy this file beside yours. docs/NODES.md has the protocol; Echo.java is the
- * smallest node. Between two events a node does nothing: no threads, no clock of its own, no random numbers but
- * {@link #random}. A body is a Map, with List, String, Long, Double, Boolean and null in it.
+* A library for nodes that run in lockstep with schism. Copy it next to your program. See docs/NODES.md for the protocol
+* and Echo.java for a minimal node. A node must be idle between events: do not use threads, the system clock or randomness
+* other than {@link #random}. A body is a Map whose values are Map, List, String, Long, Double, Boolean or null.
  */
 public class Node {
     public record Message(String src, String dest, Map<String, Object> body) {}
 
     public String id;
-    public List<String> ids = new ArrayList<>(), peers = new ArrayList<>(); // all nodes, and all but this one
-    public double now; // what this node's clock reads, in milliseconds; it may be wrong
-    public Map<String, Object> disk; // at the start: what was saved
+    public List<String> ids = new ArrayList<>(), peers = new ArrayList<>(); // all nodes, and all other nodes
+    public double now; // this node's clock, in milliseconds; it may be skewed
+    public Map<String, Object> disk; // the saved data at startup
     public Map<String, Object> timing; // heartbeat_ms, election_min_ms, election_max_ms of the scenario
     public final Random random = new Random(0);
     private final Map<String, Consumer<Message>> handlers = new HashMap<>();
@@ -23,10 +23,10 @@ public class Node {
     private final StringBuilder out = new StringBuilder();
 
     public void on(String type, Consumer<Message> handler) { handlers.put(type, handler); }
-    /** Called at the start, once id, peers, disk and timing are known. */
+    /** Registers the startup handler, which runs once id, peers, disk and timing are set. */
     public void onInit(Runnable handler) { init = handler; }
 
-    /** A body, from names and values in turn. */
+    /** Builds a message body from alternating names and values. */
     public static Map<String, Object> body(Object... pairs) {
         Map<String, Object> body = new LinkedHashMap<>();
         for (int i = 0; i < pairs.length; i += 2) body.put((String) pairs[i], pairs[i + 1]);
@@ -42,21 +42,21 @@ public class Node {
         send(message.src(), body);
     }
 
-    /** Answers with an error; the codes are Maelstrom's. */
+    /** Sends an error response. The codes are Maelstrom's. */
     public void error(Message message, int code, String text) { reply(message, body("type", "error", "code", code, "text", text)); }
 
-    /** Sets the timer of this name; it replaces one of the same name. */
+    /** Sets a named timer, replacing any timer with the same name. */
     public void after(double ms, String timer, Runnable handler) { timers.put(timer, handler); write("timer", timer, "after", ms); }
 
     public void stop(String timer) { timers.remove(timer); write("timer", timer); }
-    /** Writes to the disk; null removes. Without sync a loss of power may undo it. */
+    /** Writes a key to disk, or removes it if the value is null. A power loss may undo this until sync. */
     public void save(String key, Object value) { write("save", key, "value", value); }
 
-    /** Makes durable what was saved. What is sent later leaves only after that. */
+    /** Makes all previous saves durable. Later messages are sent after it completes. */
     public void sync() { write("sync", true); }
 
-    /** Tells the page and the faults what this node is: "leader", "candidate", "follower" or a word of yours. */
-    public void role(String word, long term) { write("role", word, "term", term); }
+    /** Reports a role ("leader", "candidate", "follower" or your own) for the viewer and for fault targets. */
+   public void role(String name, long term) { write("role", name, "term", term); }
 
     public void log(String text) { write("log", text); }
 
@@ -82,7 +82,7 @@ public class Node {
                     var message = new Message((String) event.get("src"), (String) event.get("dest"), body);
                     var handler = handlers.get(body.get("type"));
                     if (handler != null) handler.accept(message);
-                    else if (body.get("in_reply_to") == null) error(message, 10, "this node knows no " + body.get("type"));
+                    else if (body.get("in_reply_to") == null) error(message, 10, "unsupported message type: " + body.get("type"));
                 }
             }
             System.out.write(out.append("{\"done\":true}\n").toString().getBytes(StandardCharsets.UTF_8));
@@ -93,12 +93,12 @@ public class Node {
 
     private void json(Object value) {
         if (value instanceof Map<?, ?> map) {
-            String between = "{";
-            for (var entry : map.entrySet()) { out.append(between); json(entry.getKey()); out.append(':'); json(entry.getValue()); between = ","; }
+            String separator = "{";
+            for (var entry : map.entrySet()) { out.append(separator); json(entry.getKey()); out.append(':'); json(entry.getValue()); separator = ","; }
             out.append(map.isEmpty() ? "{}" : "}");
         } else if (value instanceof List<?> list) {
-            String between = "[";
-            for (var item : list) { out.append(between); json(item); between = ","; }
+            String separator = "[";
+            for (var item : list) { out.append(separator); json(item); separator = ","; }
             out.append(list.isEmpty() ? "[]" : "]");
         } else if (value instanceof String text) {
             out.append('"');
@@ -121,13 +121,13 @@ public class Node {
                 default -> {
                     int from = at;
                     while (at < text.length() && ",]} ".indexOf(text.charAt(at)) < 0) at++;
-                    String word = text.substring(from, at);
-                    return switch (word) { case "null" -> null; case "true" -> true; case "false" -> false; default -> number(word); };
+                    String token = text.substring(from, at);
+                    return switch (token) { case "null" -> null; case "true" -> true; case "false" -> false; default -> number(token); };
                 }
             }
         }
 
-        private Object number(String word) { try { return Long.valueOf(word); } catch (NumberFormatException e) { return Double.valueOf(word); } }
+        private Object number(String token) { try { return Long.valueOf(token); } catch (NumberFormatException e) { return Double.valueOf(token); } }
 
         private void items(char end, Runnable item) {
             at++;

@@ -1,4 +1,4 @@
-// A node in lockstep with schism's simulator: copy this file beside yours. docs/NODES.md has the protocol.
+// A library for nodes that run in lockstep with schism. Copy it next to your program. See docs/NODES.md.
 //
 //   import { Node } from "./node.mjs";
 //
@@ -6,12 +6,12 @@
 //   node.on("echo", (message) => node.reply(message, { type: "echo_ok", echo: message.body.echo }));
 //   node.run();
 //
-// Between two events a node does nothing: no promises that outlive a handler, no timers, clock or random numbers but
-// those of the node.
+// A node must be idle between events. Do not let promises outlive a handler, and use only the node's own timers, clock
+// and random numbers.
 
 import { readSync, writeSync } from "node:fs";
 
-/** Thrown by a handler: the client gets it as its answer. The codes are Maelstrom's. */
+/** An error that a handler throws to send an error response. The codes are Maelstrom's. */
 export class NodeError extends Error {
   static NOT_SUPPORTED = 10;
   static TEMPORARILY_UNAVAILABLE = 11;
@@ -27,12 +27,12 @@ export class NodeError extends Error {
 
 export class Node {
   id = null;
-  /** All nodes, and all but this one. */
+  /** The IDs of all nodes, and of all other nodes. */
   ids = [];
   peers = [];
-  /** What this node's clock reads, in milliseconds; it may be wrong. */
+  /** This node's clock, in milliseconds. It may be skewed. */
   now = 0;
-  /** At the start: what was saved. */
+  /** The saved data at startup. */
   disk = {};
   /** heartbeat_ms, election_min_ms and election_max_ms of the scenario. */
   timing = {};
@@ -42,10 +42,10 @@ export class Node {
   #out = [];
   #random = 0n;
 
-  /** Registers the handler of messages of a type. */
+  /** Registers the handler for a message type. */
   on = (type, handler) => this.#handlers.set(type, handler);
 
-  /** Registers what is called at the start, once `id`, `peers`, `disk` and `timing` are known. */
+  /** Registers the startup handler, which runs once `id`, `peers`, `disk` and `timing` are set. */
   onInit = (handler) => (this.#init = handler);
 
   send(dest, body) {
@@ -60,7 +60,7 @@ export class Node {
     this.send(message.src, { ...body, in_reply_to: message.body.msg_id });
   }
 
-  /** Sets the timer of this name; it replaces one of the same name. */
+  /** Sets a named timer, replacing any timer with the same name. */
   after(ms, timer, handler) {
     this.#timers.set(timer, handler);
     this.#out.push(JSON.stringify({ timer, after: ms }));
@@ -70,26 +70,26 @@ export class Node {
     if (this.#timers.delete(timer)) this.#out.push(JSON.stringify({ timer }));
   }
 
-  /** Writes to the disk; `null` removes. Without `sync` a loss of power may undo it. */
+  /** Writes a key to disk, or removes it if `value` is null. A power loss may undo this until `sync`. */
   save(key, value) {
     this.#out.push(JSON.stringify({ save: key, value }));
   }
 
-  /** Makes durable what was saved. What this event sends later leaves only after that. */
+  /** Makes all previous saves durable. Later messages of this event are sent after it completes. */
   sync() {
     this.#out.push('{"sync":true}');
   }
 
-  /** Tells the page and the faults what this node is: "leader", "candidate", "follower" or a word of yours. */
+  /** Reports a role ("leader", "candidate", "follower" or your own) for the viewer and for fault targets. */
   role(role, term = 0) {
     this.#out.push(JSON.stringify({ role, term }));
   }
 
-  log(...words) {
-    this.#out.push(JSON.stringify({ log: words.map(String).join(" ") }));
+  log(...values) {
+    this.#out.push(JSON.stringify({ log: values.map(String).join(" ") }));
   }
 
-  /** A random number from 0 to below 1, from the event (SplitMix64). */
+  /** Returns a random number in [0, 1), seeded by the current event (SplitMix64). */
   random() {
     this.#random = BigInt.asUintN(64, this.#random + 0x9e3779b97f4a7c15n);
     let z = this.#random;
@@ -138,7 +138,7 @@ export class Node {
     const handler = this.#handlers.get(message.body.type);
     try {
       if (handler) handler(message);
-      else if (message.body.in_reply_to === undefined) throw new NodeError(NodeError.NOT_SUPPORTED, `this node knows no ${message.body.type}`);
+      else if (message.body.in_reply_to === undefined) throw new NodeError(NodeError.NOT_SUPPORTED, `unsupported message type: ${message.body.type}`);
     } catch (error) {
       if (!(error instanceof NodeError)) throw error;
       this.reply(message, error.body);

@@ -1,5 +1,5 @@
-// A register for each key on the first node, which writes everything to its disk; the others send clients there. It is
-// linearizable, and not available without that node.
+// A key-value store on the first node, which writes all updates to disk. The other nodes redirect clients to it. The
+// store is linearizable, but unavailable without the first node.
 //
 //   cargo nodes sweep split-brain --system "nodes:node examples/nodes/javascript/register.mjs" --seeds 5
 
@@ -8,16 +8,16 @@ import { Node, NodeError } from "./node.mjs";
 const node = new Node();
 const isFirst = () => node.id === node.ids[0];
 
-function first(handler) {
+function onPrimary(handler) {
   return (message) => {
     if (!isFirst()) throw new NodeError(NodeError.TEMPORARILY_UNAVAILABLE, "not the first node", { leader: node.ids[0] });
     handler(message, String(message.body.key), message.body);
   };
 }
 
-// A message may come twice. `op` is the same in every copy: what is done is done once.
-function once(handler) {
-  return first((message, key, body) => {
+// Deduplicates requests by `op`, which is the same in every copy of a message.
+function deduplicated(handler) {
+  return onPrimary((message, key, body) => {
     const done = node.disk[`done/${message.src}`] ?? [-1, null];
     if (body.op < done[0]) return;
     if (body.op > done[0]) {
@@ -37,14 +37,14 @@ function put(key, value) {
 
 node.onInit(() => node.role(isFirst() ? "primary" : "backup"));
 
-node.on("read", first((message, key) => node.reply(message, { type: "read_ok", value: node.disk[key] ?? null })));
+node.on("read", onPrimary((message, key) => node.reply(message, { type: "read_ok", value: node.disk[key] ?? null })));
 
-node.on("write", once((key, body) => {
+node.on("write", deduplicated((key, body) => {
   put(key, body.value);
   return { type: "write_ok" };
 }));
 
-node.on("cas", once((key, body) => {
+node.on("cas", deduplicated((key, body) => {
   const found = node.disk[key] ?? null;
   if (found !== body.from) return new NodeError(NodeError.PRECONDITION_FAILED, `found ${found}`, { found }).body;
   put(key, body.to);

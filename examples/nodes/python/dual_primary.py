@@ -1,7 +1,7 @@
-"""What a well-meaning team builds without consensus: two primaries, each for its own clients, that tell each other.
+"""A dual-primary store without consensus: two primaries serve their own clients and replicate to each other.
 
-The lower half of the nodes sends its clients to n1, the upper half to the last node. Each of the two answers at once and
-replicates afterwards; of two values of a key, the one with the higher version wins. A sweep shows what that loses:
+The lower half of the nodes redirects clients to n1, and the upper half to the last node. Each primary responds immediately
+and replicates asynchronously. Conflicts are resolved in favour of the higher version. A sweep shows the lost writes:
 
     cargo nodes sweep split-brain --system "nodes:python3 examples/nodes/python/dual_primary.py" --seeds 5
 """
@@ -24,9 +24,9 @@ def start():
         gossip()
 
 
-def home():
-    half = node.ids.index(node.id) < (len(node.ids) + 1) // 2
-    return node.ids[0] if half else node.ids[-1]
+def own_primary():
+    is_lower_half = node.ids.index(node.id) < (len(node.ids) + 1) // 2
+    return node.ids[0] if is_lower_half else node.ids[-1]
 
 
 def gossip():
@@ -36,24 +36,24 @@ def gossip():
 
 @node.on("replicate")
 def replicate(message):
-    for key, (value, at) in message["body"]["kv"].items():
+    for key, (value, stamp) in message["body"]["kv"].items():
         # The last writer wins.
-        if at > kv.get(key, [None, [0, ""]])[1]:
-            put(key, value, at)
+        if stamp > kv.get(key, [None, [0, ""]])[1]:
+            put(key, value, stamp)
     node.sync()
 
 
-def put(key, value, at):
+def put(key, value, stamp):
     global version
-    version = max(version, at[0])
-    kv[key] = [value, at]
+    version = max(version, stamp[0])
+    kv[key] = [value, stamp]
     node.save(key, kv[key])
 
 
-def serve(message, act):
-    if node.id != home():
-        raise Error(Error.TEMPORARILY_UNAVAILABLE, "not a primary", leader=home())
-    act(str(message["body"]["key"]), message["body"])
+def serve(message, execute):
+    if node.id != own_primary():
+        raise Error(Error.TEMPORARILY_UNAVAILABLE, "not a primary", leader=own_primary())
+    execute(str(message["body"]["key"]), message["body"])
 
 
 def current(key):
@@ -67,18 +67,18 @@ def read(message):
 
 @node.on("write")
 def write(message):
-    def act(key, body):
+    def execute(key, body):
         put(key, body["value"], [version + 1, node.id])
         node.sync()
         node.reply(message, type="write_ok")
         node.broadcast(type="replicate", kv={key: kv[key]})
 
-    serve(message, act)
+    serve(message, execute)
 
 
 @node.on("cas")
 def cas(message):
-    def act(key, body):
+    def execute(key, body):
         found = current(key)
         if found != body["from"]:
             raise Error(Error.PRECONDITION_FAILED, f"found {found}", found=found)
@@ -87,7 +87,7 @@ def cas(message):
         node.reply(message, type="cas_ok")
         node.broadcast(type="replicate", kv={key: kv[key]})
 
-    serve(message, act)
+    serve(message, execute)
 
 
 node.run()

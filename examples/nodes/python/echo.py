@@ -1,4 +1,4 @@
-"""The smallest node: it answers every `echo`."""
+"""A minimal node that responds to every `echo` request."""
 
 from node import Node
 

@@ -1,4 +1,4 @@
-"""A node in lockstep with schism's simulator: copy this file beside yours. docs/NODES.md has the protocol.
+"""A library for nodes that run in lockstep with schism. Copy it next to your program. See docs/NODES.md.
 
     from node import Node
 
@@ -10,7 +10,7 @@
 
     node.run()
 
-Between two events a node does nothing: no threads, no clock of its own, no random numbers but `node.random`.
+A node must be idle between events. Do not use threads, the system clock or randomness other than `node.random`.
 """
 
 import json
@@ -19,7 +19,7 @@ import sys
 
 
 class Error(Exception):
-    """Raised by a handler: the client gets it as its answer. The codes are Maelstrom's."""
+    """An error that a handler raises to send an error response. The codes are Maelstrom's."""
 
     TIMEOUT, NOT_SUPPORTED, TEMPORARILY_UNAVAILABLE, MALFORMED_REQUEST = 0, 10, 11, 12
     CRASH, ABORT, KEY_DOES_NOT_EXIST, PRECONDITION_FAILED, TXN_CONFLICT = 13, 14, 20, 22, 30
@@ -32,10 +32,10 @@ class Error(Exception):
 class Node:
     def __init__(self):
         self.id = None
-        self.ids = []  # all nodes, this one included
-        self.peers = []  # all others
-        self.now = 0.0  # what this node's clock reads, in milliseconds; it may be wrong
-        self.disk = {}  # at the start: what was saved
+        self.ids = []  # all nodes, including this one
+        self.peers = []  # all other nodes
+        self.now = 0.0  # this node's clock, in milliseconds; it may be skewed
+        self.disk = {}  # the saved data at startup
         self.timing = {}  # heartbeat_ms, election_min_ms, election_max_ms of the scenario
         self.random = random.Random()
         self._handlers = {}
@@ -45,24 +45,24 @@ class Node:
         self._next_id = 0
         self._callbacks = {}
 
-    # What a program registers.
+    # Handler registration.
 
     def on(self, kind):
-        """Decorates the handler of messages of this type."""
+        """Returns a decorator that registers the handler for a message type."""
         return lambda handler: self._handlers.setdefault(kind, handler)
 
     def on_init(self, handler):
-        """Decorates what is called at the start, once `id`, `peers`, `disk` and `timing` are known."""
+        """Registers the startup handler, which runs once `id`, `peers`, `disk` and `timing` are set."""
         self._init = handler
         return handler
 
-    # What a node does.
+    # Actions.
 
     def send(self, dest, **body):
         self._out.append({"dest": dest, "body": body})
 
     def call(self, dest, callback, **body):
-        """Sends a message whose answer, if one comes, is passed to `callback`."""
+        """Sends a request and passes its response, if any, to `callback`."""
         self._next_id += 1
         self._callbacks[self._next_id] = callback
         self.send(dest, msg_id=self._next_id, **body)
@@ -75,7 +75,7 @@ class Node:
         self.send(message["src"], in_reply_to=message["body"].get("msg_id"), **body)
 
     def after(self, ms, name, handler):
-        """Sets the timer of this name; it replaces one of the same name."""
+        """Sets a named timer, replacing any timer with the same name."""
         self._timers[name] = handler
         self._out.append({"timer": name, "after": ms})
 
@@ -84,21 +84,21 @@ class Node:
             self._out.append({"timer": name})
 
     def save(self, key, value):
-        """Writes to the disk; `None` removes. Without `sync` a loss of power may undo it."""
+        """Writes a key to disk, or removes it if `value` is None. A power loss may undo this until `sync`."""
         self._out.append({"save": key, "value": value})
 
     def sync(self):
-        """Makes durable what was saved. What this event sends later leaves only after that."""
+        """Makes all previous saves durable. Later messages of this event are sent after it completes."""
         self._out.append({"sync": True})
 
-    def role(self, word, term=0):
-        """Tells the page and the faults what this node is: "leader", "candidate", "follower" or a word of yours."""
-        self._out.append({"role": word, "term": term})
+    def role(self, name, term=0):
+        """Reports a role ("leader", "candidate", "follower" or your own) for the viewer and for fault targets."""
+        self._out.append({"role": name, "term": term})
 
-    def log(self, *words):
-        self._out.append({"log": " ".join(map(str, words))})
+    def log(self, *values):
+        self._out.append({"log": " ".join(map(str, values))})
 
-    # The loop.
+    # The event loop.
 
     def run(self):
         write, flush, dumps = sys.stdout.write, sys.stdout.flush, json.JSONEncoder(separators=(",", ":")).encode
@@ -136,6 +136,6 @@ class Node:
             if handler:
                 handler(message)
             elif "in_reply_to" not in body:
-                raise Error(Error.NOT_SUPPORTED, f"this node knows no {body['type']}")
+                raise Error(Error.NOT_SUPPORTED, f"unsupported message type: {body['type']}")
         except Error as error:
             self.reply(message, **error.body)

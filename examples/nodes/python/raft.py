@@ -2,9 +2,9 @@
 
     cargo nodes sweep chaos --system "nodes:python3 examples/nodes/python/raft.py" --seeds 20
 
-The figures and sections are those of Ongaro's paper "In Search of an Understandable Consensus Algorithm (Extended
-Version)" and of his dissertation. A client's operation carries `op`, the same in every copy and attempt of it: that is
-what makes it take effect once.
+Figure and section numbers refer to "In Search of an Understandable Consensus Algorithm (Extended Version)" by Ongaro and
+Ousterhout, and to Ongaro's dissertation. Requests are deduplicated by `op`, which is the same in every copy and retry of
+an operation.
 """
 
 from node import Error, Node
@@ -16,21 +16,21 @@ node = Node()
 
 class Raft:
     def __init__(self):
-        # Figure 2, persistent. Entry i of the log is self.log[i - self.base - 1].
+        # Persistent state (figure 2). Entry i of the log is self.log[i - self.base - 1].
         self.term, self.voted_for = 0, None
         self.base, self.base_term, self.log = 0, 0, []
         # The state machine, as of entry `applied`.
         self.kv, self.sessions = {}, {}
-        # Volatile.
+        # Volatile state.
         self.role, self.leader, self.votes = "follower", None, set()
         self.commit = self.applied = 0
-        self.synced = 0  # how far this node's own log is durable
+        self.synced = 0  # the last durable index of this node's log
         self.next, self.match, self.waiting = {}, {}, {}
-        # ReadIndex (dissertation, 6.4): a read waits for a round of messages that began after it.
-        self.round, self.heard, self.reads, self.term_start = 0, {}, [], 0
+        # ReadIndex (dissertation, 6.4): a read waits for a round of messages that started after it arrived.
+        self.round, self.acked_round, self.reads, self.term_start = 0, {}, [], 0
         self.is_flushing = False
 
-    # The disk. A write that is lost takes all later ones with it, so every prefix of what is saved must be sound.
+    # Persistence. If a write is lost, so are all later ones, so every prefix of the writes must be consistent.
 
     def load(self, disk):
         vote = disk.get("vote", {"term": 0, "for": None})
@@ -42,7 +42,7 @@ class Raft:
             self.log.append(disk[f"log/{self.last + 1}"])
         self.synced = self.last
         node.role("follower", self.term)
-        self.wait_for_leader()
+        self.reset_election_timer()
 
     def restore(self, snapshot):
         self.base, self.base_term = snapshot["index"], snapshot["term"]
@@ -75,7 +75,7 @@ class Raft:
         return self.base + len(self.log)
 
     def term_at(self, index):
-        """None: it is in no log here, or only in the snapshot."""
+        """Returns the term of an entry, or None if it does not exist or was compacted."""
         if index == self.base:
             return self.base_term
         at = index - self.base - 1
@@ -87,7 +87,7 @@ class Raft:
 
     # Elections (5.2).
 
-    def wait_for_leader(self):
+    def reset_election_timer(self):
         low, high = node.timing["election_min_ms"], node.timing["election_max_ms"]
         node.after(node.random.uniform(low, high), "election", self.campaign)
 
@@ -96,7 +96,7 @@ class Raft:
         self.become("candidate")
         self.leader, self.votes = None, {node.id}
         self.save_vote()
-        self.wait_for_leader()
+        self.reset_election_timer()
         node.broadcast(
             type="request_vote", term=self.term, last_index=self.last, last_term=self.term_at(self.last)
         )
@@ -106,8 +106,8 @@ class Raft:
     def become(self, role):
         if role != "leader":
             node.stop("heartbeat")
-            # What waits for an entry may yet be committed by another leader: no answer is the right one. A read may
-            # be asked again.
+            # Another leader may still commit the pending writes, so do not respond to them. Reads can safely be
+            # retried.
             for message, _, _ in self.reads:
                 self.refuse(message)
             self.reads, self.waiting = [], {}
@@ -122,19 +122,19 @@ class Raft:
             node.role("follower", term)
         else:
             self.become("follower")
-            self.wait_for_leader()
+            self.reset_election_timer()
 
     def on_request_vote(self, src, body):
         if body["term"] > self.term:
             self.step_down(body["term"])
-        # 5.4.1: only a log that is at least as up to date.
-        is_current = (body["last_term"], body["last_index"]) >= (self.term_at(self.last), self.last)
-        granted = body["term"] == self.term and self.voted_for in (None, src) and is_current
+        # Vote only for a log that is at least as up to date (5.4.1).
+        is_up_to_date = (body["last_term"], body["last_index"]) >= (self.term_at(self.last), self.last)
+        granted = body["term"] == self.term and self.voted_for in (None, src) and is_up_to_date
         if granted:
             if self.voted_for is None:
                 self.voted_for = src
                 self.save_vote()
-            self.wait_for_leader()
+            self.reset_election_timer()
         node.send(src, type="request_vote_reply", term=self.term, granted=granted)
 
     def on_request_vote_reply(self, src, body):
@@ -151,8 +151,8 @@ class Raft:
         self.leader = node.id
         self.next = {peer: self.last + 1 for peer in node.peers}
         self.match = {peer: 0 for peer in node.peers}
-        self.round, self.heard = 0, {peer: 0 for peer in node.peers}
-        # 5.4.2 and 8: what earlier terms left is committed with an entry of this one.
+        self.round, self.acked_round = 0, {peer: 0 for peer in node.peers}
+        # A no-op entry in the new term commits the entries of earlier terms (5.4.2 and 8).
         self.append([self.term, None])
         self.term_start = self.last
         self.flush()
@@ -162,8 +162,8 @@ class Raft:
     def heartbeat(self):
         self.flush()
 
-    def soon(self):
-        """Several operations of one instant go out together."""
+    def schedule_flush(self):
+        """Batches the operations that arrive at the same instant."""
         if not self.is_flushing:
             self.is_flushing = True
             node.after(0, "flush", self.flush)
@@ -179,17 +179,17 @@ class Raft:
         for peer in node.peers:
             self.replicate(peer)
         node.after(node.timing["heartbeat_ms"], "heartbeat", self.heartbeat)
-        self.advance()
+        self.advance_commit()
 
     def replicate(self, peer):
         first = self.next[peer]
         if first <= self.base:
-            snapshot = snapshot_of(self)
+            snapshot = take_snapshot(self)
             node.send(peer, type="install_snapshot", term=self.term, round=self.round, snapshot=snapshot)
             self.next[peer] = self.applied + 1
             return
         entries = self.log[first - self.base - 1 :]
-        # Sent on without waiting: if it is lost, the next one does not fit, and the peer says what it lacks.
+        # Pipeline optimistically. If this message is lost, the peer rejects the next one and reports what it lacks.
         self.next[peer] = self.last + 1
         node.send(
             peer, type="append_entries", term=self.term, round=self.round, prev_index=first - 1,
@@ -202,7 +202,7 @@ class Raft:
         if self.role != "follower":
             self.become("follower")
         self.leader = src
-        self.wait_for_leader()
+        self.reset_election_timer()
 
     def on_append_entries(self, src, body):
         if body["term"] < self.term:
@@ -211,7 +211,7 @@ class Raft:
         prev, entries = body["prev_index"], body["entries"]
         match = prev + len(entries)
         if prev < self.base:
-            # The snapshot has the rest, which is committed.
+            # Skip the entries covered by the snapshot, which are committed.
             entries, prev = entries[self.base - prev :], self.base
         elif self.term_at(prev) != body["prev_term"]:
             hint = min(self.last + 1, max(prev, self.commit + 1))
@@ -239,14 +239,14 @@ class Raft:
             return self.step_down(body["term"])
         if body["term"] < self.term or self.role != "leader":
             return
-        self.heard[src] = max(self.heard[src], body["round"])
+        self.acked_round[src] = max(self.acked_round[src], body["round"])
         if body["ok"]:
             self.match[src] = max(self.match[src], body["match"])
             self.next[src] = max(self.next[src], self.match[src] + 1)
         elif self.match[src] < body["hint"] < self.next[src]:
             self.next[src] = body["hint"]
             self.replicate(src)
-        self.advance()
+        self.advance_commit()
 
     def on_install_snapshot(self, src, body):
         snapshot = body["snapshot"]
@@ -254,7 +254,7 @@ class Raft:
             return node.send(src, type="append_entries_reply", term=self.term, ok=False, round=0, hint=0)
         self.follow(src, body["term"])
         if snapshot["index"] > self.commit:
-            # Section 7: what follows an entry that the snapshot contradicts goes, before the snapshot is there.
+            # If the snapshot conflicts with the log, remove the later entries before saving it (section 7).
             if self.term_at(snapshot["index"]) != snapshot["term"]:
                 self.truncate(snapshot["index"] + 1)
             kept = self.log[snapshot["index"] - self.base :]
@@ -267,14 +267,14 @@ class Raft:
             src, type="append_entries_reply", term=self.term, ok=True, round=body["round"], match=snapshot["index"]
         )
 
-    def advance(self):
-        """Figure 2, last rule of leaders."""
-        known = sorted([self.synced, *self.match.values()], reverse=True)
-        index = known[self.majority - 1]
+    def advance_commit(self):
+        """Advances the commit index (figure 2, last rule for leaders)."""
+        match_indexes = sorted([self.synced, *self.match.values()], reverse=True)
+        index = match_indexes[self.majority - 1]
         if index > self.commit and self.term_at(index) == self.term:
             self.commit = index
             self.apply()
-        self.answer_reads()
+        self.serve_reads()
 
     # The state machine.
 
@@ -287,14 +287,14 @@ class Raft:
             if message and result:
                 node.reply(message, **result)
         if self.applied - self.base >= SNAPSHOT_AFTER:
-            snapshot = snapshot_of(self)
+            snapshot = take_snapshot(self)
             self.save_snapshot(snapshot)
             node.sync()
             del self.log[: self.applied - self.base]
             self.base, self.base_term = snapshot["index"], snapshot["term"]
 
     def execute(self, command):
-        """Carries out a command once, however often it is in the log (dissertation, 6.3)."""
+        """Executes a command at most once, even if it appears in the log repeatedly (dissertation, 6.3)."""
         client, op, kind, key, *values = command
         last, result = self.sessions.get(client, (-1, None))
         if op < last:
@@ -327,25 +327,25 @@ class Raft:
         body = message["body"]
         self.append([self.term, [message["src"], body["op"], kind, str(body["key"]), *values]])
         self.waiting[self.last] = message
-        self.soon()
+        self.schedule_flush()
 
     def on_read(self, message):
-        # Until an entry of its own term is committed, a leader does not know what is.
+        # A leader does not know the commit index until it has committed an entry in its own term.
         if self.role != "leader" or self.commit < self.term_start:
             return self.refuse(message)
         self.reads.append((message, self.commit, self.round + 1))
-        self.soon()
+        self.schedule_flush()
 
-    def answer_reads(self):
-        heard = sorted([self.round, *self.heard.values()], reverse=True)[self.majority - 1]
-        ready = [read for read in self.reads if read[2] <= heard and read[1] <= self.applied]
+    def serve_reads(self):
+        acked_round = sorted([self.round, *self.acked_round.values()], reverse=True)[self.majority - 1]
+        ready = [read for read in self.reads if read[2] <= acked_round and read[1] <= self.applied]
         if ready:
             self.reads = [read for read in self.reads if read not in ready]
             for message, _, _ in ready:
                 node.reply(message, type="read_ok", value=self.kv.get(str(message["body"]["key"])))
 
 
-def snapshot_of(raft):
+def take_snapshot(raft):
     term = raft.term_at(raft.applied)
     return {"index": raft.applied, "term": term, "kv": raft.kv, "sessions": raft.sessions}
 

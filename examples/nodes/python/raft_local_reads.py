@@ -1,5 +1,5 @@
-"""raft.py with a mistake that is often made: a leader answers reads from its own state, without asking a majority whether
-it still leads. A deposed leader then answers with what has been overwritten elsewhere.
+"""raft.py with a common bug: the leader serves reads locally without confirming its leadership with a majority. A deposed
+leader therefore serves stale reads.
 
     cargo nodes sweep chaos --system "nodes:python3 examples/nodes/python/raft_local_reads.py" --seeds 4
 """

@@ -1,6 +1,5 @@
-"""Transactions on lists (`txn-list-append`), replicated by raft.py: a whole transaction is one
-entry of the log, and takes effect when that is applied. So transactions happen one after the other, in the order of the log:
-strict serializability.
+"""List transactions (`txn-list-append`) on top of raft.py. Each transaction is one log entry and takes effect when the entry
+is applied. Transactions therefore execute one at a time in log order, which gives strict serializability.
 
     cargo nodes sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions.py" --seeds 20
 """
@@ -11,19 +10,19 @@ from raft import Raft, node, raft
 
 
 def run(state, steps):
-    """Carries out the steps, and answers them with what was read."""
-    answered = []
+    """Executes the steps and returns a response with the results of the reads."""
+    results = []
     for kind, key, value in steps:
         if kind == "r":
             value = copy(state.get(str(key)))
         else:
             state.setdefault(str(key), []).append(value)
-        answered.append([kind, key, value])
-    return {"type": "txn_ok", "txn": answered}
+        results.append([kind, key, value])
+    return {"type": "txn_ok", "txn": results}
 
 
 def on_txn(raft, message):
-    # raft.py has one key for a command, and a transaction has several.
+    # Commands in raft.py have a single key, which a transaction does not use.
     body = {**message["body"], "key": None}
     raft.on_write({**message, "body": body}, "txn", [body["txn"]])
 

@@ -1,6 +1,6 @@
-"""transactions.py with a shortcut that is often taken: whoever is asked only to read answers from its own state, which may
-lag behind the leader's. Each such transaction still sees one state that all keys had at once, but an old one: that is
-serializable, and not strictly so.
+"""transactions.py with a common shortcut: any node serves read-only transactions from its own state, which may lag behind
+the leader's. Each of them sees a consistent but possibly stale snapshot, so the store is serializable but not strictly
+serializable.
 
     cargo nodes sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions_local_reads.py" --seeds 4
 """

@@ -1,4 +1,4 @@
-//! The replicated store: its commands, its answers, its state.
+//! The replicated state machine, with its commands and responses.
 
 use omnipaxos::macros::Entry;
 use serde::{Deserialize, Serialize};
@@ -6,83 +6,83 @@ use std::collections::BTreeMap;
 
 /// A client's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ask {
+pub enum KvRequest {
     /// Reads a key.
     Get { key: u32 },
-    /// Sets it.
+    /// Sets a key.
     Put { key: u32, value: u64 },
-    /// Removes it.
+    /// Removes a key.
     Delete { key: u32 },
-    /// Sets it if it has the value that is expected.
+    /// Sets a key if it has the expected value.
     Cas { key: u32, expected: Option<u64>, new: u64 },
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Told {
-    /// The value, if there is one.
+pub enum KvResponse {
+    /// The value of the key, if any.
     Value(Option<u64>),
-    /// The key is set, or removed.
+    /// The key was set or removed.
     Done,
-    /// The value was as expected, and the new one is set.
+    /// The key had the expected value and was updated.
     Swapped,
-    /// The value was this one, and is unchanged.
+    /// The key had this unexpected value and was not updated.
     Mismatch(Option<u64>),
 }
 
 /// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Entry, Serialize, Deserialize)]
 pub struct Command {
-    /// The client's session, and the number of the request in it: a request that arrives twice is carried out once.
+    /// The client's session and sequence number, which identify the request for deduplication.
     pub request: (u64, u64),
     /// The request.
-    pub ask: Ask,
+    pub ask: KvRequest,
 }
 
-/// The store.
+/// The key-value state machine.
 #[derive(Debug, Default)]
-pub struct Store {
+pub struct KvStore {
     values: BTreeMap<u32, u64>,
-    /// The last request of each session, and its answer.
-    sessions: BTreeMap<u64, (u64, Told)>,
+    /// The sequence number and response of each session's last request.
+    sessions: BTreeMap<u64, (u64, KvResponse)>,
 }
 
-impl Store {
-    /// Carries a command out, or repeats the answer if it was carried out before.
-    pub fn apply(&mut self, command: &Command) -> Told {
-        let (session, number) = command.request;
-        // A client waits for one request at a time, so nothing reads the answer to an earlier one.
-        if let Some((_, told)) = self.sessions.get(&session).filter(|(last, _)| *last >= number) {
-            return *told;
+impl KvStore {
+    /// Executes a command, or returns the cached response if it was already executed.
+    pub fn apply(&mut self, command: &Command) -> KvResponse {
+        let (session, sequence) = command.request;
+        // A client has one request in flight at a time, so the response to an older request is never used.
+        if let Some((_, response)) = self.sessions.get(&session).filter(|(last, _)| *last >= sequence) {
+            return *response;
         }
-        let told = self.carry_out(command.ask);
-        self.sessions.insert(session, (number, told));
-        told
+        let response = self.execute(command.ask);
+        self.sessions.insert(session, (sequence, response));
+        response
     }
 
-    /// The value of a key, as far as this node knows.
+    /// Returns this node's local value of a key.
     pub fn get(&self, key: u32) -> Option<u64> {
         self.values.get(&key).copied()
     }
 
-    fn carry_out(&mut self, ask: Ask) -> Told {
-        match ask {
-            Ask::Get { key } => Told::Value(self.get(key)),
-            Ask::Put { key, value } => {
+    fn execute(&mut self, op: KvRequest) -> KvResponse {
+        match op {
+            KvRequest::Get { key } => KvResponse::Value(self.get(key)),
+            KvRequest::Put { key, value } => {
                 self.values.insert(key, value);
-                Told::Done
+                KvResponse::Done
             }
-            Ask::Delete { key } => {
+            KvRequest::Delete { key } => {
                 self.values.remove(&key);
-                Told::Done
+                KvResponse::Done
             }
-            Ask::Cas { key, expected, new } => {
+            KvRequest::Cas { key, expected, new } => {
                 let found = self.get(key);
                 if found != expected {
-                    return Told::Mismatch(found);
+                    return KvResponse::Mismatch(found);
                 }
                 self.values.insert(key, new);
-                Told::Swapped
+                KvResponse::Swapped
             }
         }
     }

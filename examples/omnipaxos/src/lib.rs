@@ -1,9 +1,9 @@
-//! A key-value store on omnipaxos.
+//! A key-value store built on omnipaxos.
 //!
-//! * [`kv`]: the replicated store.
+//! * [`kv`]: the replicated state machine.
 //! * [`storage`]: a node's durable state.
-//! * [`node`]: a node, without network and clock.
-//! * [`wire`]: a JSON object a line.
+//! * [`node`]: a node, independent of network and clock.
+//! * [`wire`]: the wire format, one JSON object per line.
 
 pub mod kv;
 pub mod node;

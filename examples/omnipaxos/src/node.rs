@@ -1,6 +1,6 @@
 //! A node without a network or a clock: its caller passes in messages and ticks, and sends its outgoing messages.
 
-use crate::kv::{Ask, Command, Store, Told};
+use crate::kv::{KvRequest, Command, KvStore, KvResponse};
 use crate::storage::Disk;
 use omnipaxos::messages::Message;
 use omnipaxos::util::LogEntry;
@@ -9,45 +9,45 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
-/// Ticks between two rounds of heartbeats.
+/// The number of ticks between heartbeat rounds.
 const HEARTBEAT_TICKS: u64 = 10;
-/// Ticks after which a message counts as lost.
+/// The number of ticks after which a message is resent.
 const RESEND_TICKS: u64 = 20;
 
-/// How a node answers reads.
+/// The way in which a node serves reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reads {
-    /// Through the log, like writes.
-    Decided,
-    /// From its own state, which may be behind that of other nodes.
+pub enum ReadMode {
+    /// Reads go through the log, like writes.
+    ThroughLog,
+    /// Reads use the node's local state, which may be stale.
     Local,
 }
 
 /// A node's reply to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// The answer.
-    Told(Told),
-    /// This node knows no leader, and has done nothing.
+    /// The result of the request.
+    Told(KvResponse),
+    /// The node knows of no leader, and the request had no effect.
     NoLeader,
 }
 
-/// A node.
+/// An omnipaxos replica with its state machine.
 pub struct Node {
     paxos: OmniPaxos<Command, Disk>,
-    store: Store,
-    /// How many entries of the log the store has.
+    store: KvStore,
+    /// The number of log entries applied to the store.
     applied: usize,
-    reads: Reads,
+    reads: ReadMode,
     waiting: BTreeMap<(u64, u64), oneshot::Sender<Reply>>,
 }
 
 impl Node {
-    /// Node `pid` of the nodes from 1 to `nodes`, with what its disk holds.
+    /// Creates node `pid` of a cluster numbered from 1 to `nodes`, recovering its state from `disk`.
     ///
     /// # Panics
-    /// If that is no cluster.
-    pub fn new(pid: u64, nodes: u64, disk: Disk, reads: Reads) -> Node {
+    /// Panics if `pid` and `nodes` do not form a valid cluster configuration.
+    pub fn new(pid: u64, nodes: u64, disk: Disk, reads: ReadMode) -> Node {
         let config = OmniPaxosConfig {
             cluster_config: ClusterConfig {
                 configuration_id: 1,
@@ -61,48 +61,49 @@ impl Node {
                 ..ServerConfig::default()
             },
         };
-        let paxos = config.build(disk).expect("the nodes are a cluster, and this is one of them");
-        Node { paxos, store: Store::default(), applied: 0, reads, waiting: BTreeMap::new() }
+        let paxos = config.build(disk).expect("the cluster configuration is valid");
+        Node { paxos, store: KvStore::default(), applied: 0, reads, waiting: BTreeMap::new() }
     }
 
-    /// A client's request, to be answered through `reply`.
-    pub fn ask(&mut self, command: Command, reply: oneshot::Sender<Reply>) {
-        let at_once = match command.ask {
-            Ask::Get { key } if self.reads == Reads::Local => Some(Reply::Told(Told::Value(self.store.get(key)))),
+    /// Submits a client's request. The result is sent through `reply`.
+    pub fn submit(&mut self, command: Command, reply: oneshot::Sender<Reply>) {
+        let immediate = match command.ask {
+            KvRequest::Get { key } if self.reads == ReadMode::Local => Some(Reply::Told(KvResponse::Value(self.store.get(key)))),
             _ if self.paxos.get_current_leader().is_none() => Some(Reply::NoLeader),
             _ => None,
         };
-        if let Some(answer) = at_once {
-            // The client may have stopped waiting; then the answer is dropped, here and below.
-            let _ = reply.send(answer);
+        if let Some(response) = immediate {
+            // The client may have stopped waiting, so ignore send errors here and below.
+            let _ = reply.send(response);
             return;
         }
         let request = command.request;
-        // omnipaxos forwards it to the leader. It refuses it only during a change of members, and there is none here.
+        // omnipaxos forwards the command to the leader. It rejects commands only during reconfiguration, which is not
+        // used here.
         if self.paxos.append(command).is_ok() {
             self.waiting.insert(request, reply);
         }
     }
 
-    /// A message of another node.
+    /// Handles a message from another node.
     pub fn handle(&mut self, message: Message<Command>) {
         self.paxos.handle_incoming(message);
         self.apply();
     }
 
-    /// A broken connection was opened again; messages sent meanwhile may be lost.
+    /// Reports that the connection to `pid` was reopened, so messages may have been lost.
     pub fn reconnected(&mut self, pid: u64) {
         self.paxos.reconnected(pid);
     }
 
-    /// One tick of the clock has passed.
+    /// Advances the node's clock by one tick.
     pub fn tick(&mut self) {
         self.paxos.tick();
         self.apply();
     }
 
-    /// The messages to send.
-    pub fn outgoing(&mut self) -> Vec<Message<Command>> {
+    /// Removes and returns the messages to send.
+    pub fn take_outgoing(&mut self) -> Vec<Message<Command>> {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
         messages
@@ -112,9 +113,9 @@ impl Node {
         for entry in self.paxos.read_decided_suffix(self.applied).unwrap_or_default() {
             let LogEntry::Decided(command) = entry else { continue };
             self.applied += 1;
-            let told = self.store.apply(&command);
+            let response = self.store.apply(&command);
             if let Some(reply) = self.waiting.remove(&command.request) {
-                let _ = reply.send(Reply::Told(told));
+                let _ = reply.send(Reply::Told(response));
             }
         }
     }

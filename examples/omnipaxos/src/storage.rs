@@ -1,4 +1,4 @@
-//! A node's durable state. Clones share it, as processes share a disk.
+//! The durable state of a node. Clones share the state, as restarted processes share a disk.
 
 use crate::kv::Command;
 use omnipaxos::ballot_leader_election::Ballot;
@@ -6,7 +6,7 @@ use omnipaxos::storage::{NoSnapshot, StopSign, Storage, StorageOp, StorageResult
 use omnipaxos_storage::memory_storage::MemoryStorage;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// omnipaxos's own storage in memory, shared.
+/// A shared handle to omnipaxos's in-memory storage.
 #[derive(Clone, Default)]
 pub struct Disk(Arc<Mutex<MemoryStorage<Command>>>);
 

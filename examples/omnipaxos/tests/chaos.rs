@@ -1,14 +1,14 @@
-//! The store under chaos.
+//! Tests of the store under network and process faults.
 
 #[path = "../../failing/mod.rs"]
 mod failing;
 
 use omnipaxos::messages::Message;
-use omnipaxos_kv::kv::{Ask, Command, Told};
-use omnipaxos_kv::node::{Node, Reads, Reply};
+use omnipaxos_kv::kv::{KvRequest, Command, KvResponse};
+use omnipaxos_kv::node::{Node, ReadMode, Reply};
 use omnipaxos_kv::storage::Disk;
 use omnipaxos_kv::wire::{read, write};
-use schism::harness::{Answer, Call, Cluster, KeyValue, Service, Unanswered};
+use schism::harness::{CallResult, CallRequest, Cluster, KeyValue, Service, ClientError};
 use schism::host::Host;
 use schism::kv::{Key, Op, Response};
 use std::collections::BTreeMap;
@@ -18,35 +18,35 @@ use std::time::Duration;
 use tokio::io::BufReader;
 use tokio::sync::{mpsc, oneshot};
 
-/// Where nodes listen for clients, and for each other.
-const CLIENTS: u16 = 80;
-const PEERS: u16 = 81;
-/// A node's unit of time.
+/// The ports for clients and for peers.
+const CLIENT_PORT: u16 = 80;
+const PEER_PORT: u16 = 81;
+/// The duration of one omnipaxos tick.
 const TICK: Duration = Duration::from_millis(20);
 
-/// An input of a node.
+/// An input to a node's event loop.
 enum Event {
-    Asked(Command, oneshot::Sender<Reply>),
-    Came(Message<Command>),
+    Request(Command, oneshot::Sender<Reply>),
+    PeerMessage(Message<Command>),
     Reconnected(u64),
 }
 
-/// A cluster: its configuration, and the durable state of its nodes.
-struct Nodes {
+/// The configuration of a cluster and the durable state of its nodes.
+struct PaxosCluster {
     disks: Mutex<BTreeMap<u64, Disk>>,
-    reads: Reads,
+    reads: ReadMode,
     is_durable: bool,
 }
 
-impl Nodes {
-    fn new(reads: Reads, is_durable: bool) -> Nodes {
-        Nodes { disks: Mutex::default(), reads, is_durable }
+impl PaxosCluster {
+    fn new(reads: ReadMode, is_durable: bool) -> PaxosCluster {
+        PaxosCluster { disks: Mutex::default(), reads, is_durable }
     }
 }
 
-/// Receives the messages of peers.
-async fn hear(host: Host, events: mpsc::UnboundedSender<Event>) {
-    let listener = host.listen(PEERS).expect("nothing else listens on this port");
+/// Receives messages from peers.
+async fn receive_from_peers(host: Host, events: mpsc::UnboundedSender<Event>) {
+    let listener = host.listen(PEER_PORT).expect("nothing else listens on this port");
     loop {
         let stream = listener.accept().await;
         let from = stream.peer();
@@ -56,21 +56,21 @@ async fn hear(host: Host, events: mpsc::UnboundedSender<Event>) {
             let _ = events.send(Event::Reconnected(u64::from(from.0)));
             let mut lines = BufReader::new(stream);
             while let Ok(Some(message)) = read(&mut lines).await {
-                let _ = events.send(Event::Came(message));
+                let _ = events.send(Event::PeerMessage(message));
             }
         });
     }
 }
 
-/// Sends a peer its messages, and connects again after a broken connection.
-async fn tell(host: Host, pid: u64, mut messages: mpsc::UnboundedReceiver<Message<Command>>) {
+/// Sends messages to one peer, reconnecting when the connection breaks.
+async fn send_to_peer(host: Host, pid: u64, mut messages: mpsc::UnboundedReceiver<Message<Command>>) {
     loop {
-        let connected = tokio::time::timeout(Duration::from_millis(400), host.connect(&format!("n{pid}"), PEERS)).await;
+        let connected = tokio::time::timeout(Duration::from_millis(400), host.connect(&format!("n{pid}"), PEER_PORT)).await;
         let Ok(Ok(mut stream)) = connected else {
             host.sleep(TICK).await;
             continue;
         };
-        // The messages queued meanwhile are old; omnipaxos sends again what still matters.
+        // Discard the stale messages queued in the meantime. omnipaxos resends those that still matter.
         while messages.try_recv().is_ok() {}
         loop {
             let Some(message) = messages.recv().await else { return };
@@ -81,18 +81,18 @@ async fn tell(host: Host, pid: u64, mut messages: mpsc::UnboundedReceiver<Messag
     }
 }
 
-/// Receives the requests of clients.
+/// Serves client connections.
 async fn serve(host: Host, events: mpsc::UnboundedSender<Event>) {
-    let listener = host.listen(CLIENTS).expect("nothing else listens on this port");
+    let listener = host.listen(CLIENT_PORT).expect("nothing else listens on this port");
     loop {
         let (mut stream, events) = (BufReader::new(listener.accept().await), events.clone());
         host.spawn(async move {
             while let Ok(Some(command)) = read(&mut stream).await {
-                let (reply, answer) = oneshot::channel();
-                let _ = events.send(Event::Asked(command, reply));
-                // If the node has no answer, the connection ends without one.
-                let Ok(answer) = answer.await else { return };
-                if write(&mut stream, &answer).await.is_err() {
+                let (reply, response) = oneshot::channel();
+                let _ = events.send(Event::Request(command, reply));
+                // If the node drops the request, close the connection without a response.
+                let Ok(response) = response.await else { return };
+                if write(&mut stream, &response).await.is_err() {
                     return;
                 }
             }
@@ -100,14 +100,14 @@ async fn serve(host: Host, events: mpsc::UnboundedSender<Event>) {
     }
 }
 
-impl Service for Nodes {
-    type Object = KeyValue;
+impl Service for PaxosCluster {
+    type Model = KeyValue;
 
-    fn object(&self) -> KeyValue {
+    fn model(&self) -> KeyValue {
         KeyValue
     }
 
-    async fn node(self: Arc<Self>, host: Host) {
+    async fn run_node(self: Arc<Self>, host: Host) {
         let (pid, nodes) = (u64::from(host.id().0), host.nodes().len() as u64);
         let disk = match self.is_durable {
             true => self.disks.lock().unwrap().entry(pid).or_default().clone(),
@@ -119,52 +119,52 @@ impl Service for Nodes {
         for peer in (1..=nodes).filter(|peer| *peer != pid) {
             let (messages, to_send) = mpsc::unbounded_channel();
             peers.insert(peer, messages);
-            host.spawn(tell(host.clone(), peer, to_send));
+            host.spawn(send_to_peer(host.clone(), peer, to_send));
         }
-        host.spawn(hear(host.clone(), sender.clone()));
+        host.spawn(receive_from_peers(host.clone(), sender.clone()));
         host.spawn(serve(host.clone(), sender));
         let mut ticks = tokio::time::interval(TICK);
         loop {
             tokio::select! {
                 biased;
                 event = events.recv() => match event.expect("the listeners live as long as the node") {
-                    Event::Asked(command, reply) => node.ask(command, reply),
-                    Event::Came(message) => node.handle(message),
+                    Event::Request(command, reply) => node.submit(command, reply),
+                    Event::PeerMessage(message) => node.handle(message),
                     Event::Reconnected(peer) => node.reconnected(peer),
                 },
                 _ = ticks.tick() => node.tick(),
             }
-            for message in node.outgoing() {
+            for message in node.take_outgoing() {
                 let _ = peers[&message.get_receiver()].send(message);
             }
         }
     }
 
-    async fn call(&self, client: &Host, call: Call<'_, Op>) -> Answer<Response> {
-        let ask = match *call.op {
-            Op::Get { key } => Ask::Get { key: key.0 },
-            Op::Put { key, value } => Ask::Put { key: key.0, value },
-            Op::Delete { key } => Ask::Delete { key: key.0 },
-            Op::Cas { key, expected, new } => Ask::Cas { key: key.0, expected, new },
+    async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        let op = match *call.op {
+            Op::Get { key } => KvRequest::Get { key: key.0 },
+            Op::Put { key, value } => KvRequest::Put { key: key.0, value },
+            Op::Delete { key } => KvRequest::Delete { key: key.0 },
+            Op::Cas { key, expected, new } => KvRequest::Cas { key: key.0, expected, new },
         };
-        let command = Command { request: (call.tag.session, call.tag.sequence), ask };
-        let stream = match client.connect(call.node, CLIENTS).await {
+        let command = Command { request: (call.request_id.session, call.request_id.sequence), ask: op };
+        let stream = match client.connect(call.node, CLIENT_PORT).await {
             Ok(stream) => stream,
             Err(error) => return error.into(),
         };
         match exchange(BufReader::new(stream), &command).await {
-            Ok(Some(Reply::Told(told))) => Answer::Ok(match told {
-                Told::Value(value) => Response::Value(value),
-                Told::Done => Response::Done,
-                Told::Swapped => Response::Swapped,
-                Told::Mismatch(found) => Response::Mismatch { found },
+            Ok(Some(Reply::Told(response))) => CallResult::Ok(match response {
+                KvResponse::Value(value) => Response::Value(value),
+                KvResponse::Done => Response::Done,
+                KvResponse::Swapped => Response::Swapped,
+                KvResponse::Mismatch(found) => Response::Mismatch { found },
             }),
-            Ok(Some(Reply::NoLeader)) => Answer::refused(),
-            Ok(None) | Err(_) => Answer::Unknown,
+            Ok(Some(Reply::NoLeader)) => CallResult::refused(),
+            Ok(None) | Err(_) => CallResult::Unknown,
         }
     }
 
-    /// The store knows a request by its number in its session.
+    /// The store deduplicates requests by session and sequence number.
     fn is_idempotent(&self, _: &Op) -> bool {
         true
     }
@@ -176,44 +176,44 @@ async fn exchange(mut stream: BufReader<schism::host::stream::Stream>, command: 
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5, isolation = "thread")]
-fn reads_through_the_log_are_never_stale() -> Nodes {
-    Nodes::new(Reads::Decided, true)
+fn reads_through_the_log_are_never_stale() -> PaxosCluster {
+    PaxosCluster::new(ReadMode::ThroughLog, true)
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5, isolation = "thread")]
-#[ignore = "fails on purpose"]
-fn reads_of_any_node() -> Nodes {
-    Nodes::new(Reads::Local, true)
+#[ignore = "expected to fail"]
+fn local_reads() -> PaxosCluster {
+    PaxosCluster::new(ReadMode::Local, true)
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 20, isolation = "thread")]
-#[ignore = "fails on purpose"]
-fn storage_in_memory() -> Nodes {
-    Nodes::new(Reads::Decided, false)
+#[ignore = "expected to fail"]
+fn volatile_storage() -> PaxosCluster {
+    PaxosCluster::new(ReadMode::ThroughLog, false)
 }
 
-/// The same by hand: a node that is alone promises nothing, and catches up.
-#[schism::test(nodes = 3, service = Nodes::new(Reads::Decided, true))]
-async fn a_node_alone_decides_nothing(cluster: Cluster<Nodes>) -> Result<(), Unanswered> {
+/// A scripted test: a partitioned node commits nothing, and catches up after the partition heals.
+#[schism::test(nodes = 3, service = PaxosCluster::new(ReadMode::ThroughLog, true))]
+async fn partitioned_node_commits_nothing(cluster: Cluster<PaxosCluster>) -> Result<(), ClientError> {
     let put = |key, value| Op::Put { key: Key(key), value };
     cluster.call_any(put(1, 10)).await?;
-    cluster.cut("n1", ["n2", "n3"]);
+    cluster.partition("n1", ["n2", "n3"]);
     assert!(cluster.call("n1", put(2, 20)).await.is_err());
     // The others may have to elect a leader first.
     cluster.call_any(put(1, 11)).await?;
-    cluster.heal();
+    cluster.repair();
     cluster.sleep(Duration::from_secs(1)).await;
     assert_eq!(cluster.call("n1", Op::Get { key: Key(1) }).await?, Response::Value(Some(11)));
     Ok(())
 }
 
 #[test]
-fn a_read_of_one_node_alone_is_stale() {
-    let report = failing::failure("reads_of_any_node");
+fn local_reads_are_stale() {
+    let report = failing::failure("local_reads");
     assert!(report.contains("linearizability"), "{report}");
 }
 
 #[test]
-fn what_was_promised_in_memory_is_lost_with_it() {
-    failing::failure("storage_in_memory");
+fn volatile_storage_loses_promises() {
+    failing::failure("volatile_storage");
 }

@@ -1,5 +1,5 @@
-//! An application on openraft 0.10 under chaos. The store is openraft's own; around it are the two wrappers that have Raft's invariants
-//! checked. The network takes its sockets from schism.
+//! Tests an openraft 0.10 application under faults. It uses openraft's in-memory store inside the two wrappers that let
+//! schism check Raft's invariants, and schism's simulated sockets.
 
 #[path = "../../failing/mod.rs"]
 mod failing;
@@ -12,7 +12,7 @@ use openraft::{Config, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2, Re
 use openraft_memstore::{ClientRequest, MemLogStore, MemStateMachine, TypeConfig, new_mem_store};
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;
-use schism_openraft::{ObservedLog, ObservedMachine};
+use schism_openraft::{ObservedLog, ObservedStateMachine};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, from_value, to_value};
@@ -24,16 +24,16 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 /// Snapshots are bytes in memory.
-type Data = Cursor<Vec<u8>>;
-type Node = Raft<TypeConfig, ObservedMachine<TypeConfig, Arc<MemStateMachine>, Data>>;
+type SnapshotBytes = Cursor<Vec<u8>>;
+type Node = Raft<TypeConfig, ObservedStateMachine<TypeConfig, Arc<MemStateMachine>, SnapshotBytes>>;
 
-/// One call on a connection of its own.
-async fn ask<T: DeserializeOwned>(node: &str, method: &str, request: &impl Serialize) -> io::Result<T> {
+/// Performs one RPC on a new connection.
+async fn send_request<T: DeserializeOwned>(node: &str, method: &str, request: &impl Serialize) -> io::Result<T> {
     let mut stream = BufReader::new(TcpStream::connect((node, 80)).await?);
     stream.write_all((serde_json::to_string(&(method, request))? + "\n").as_bytes()).await?;
-    let mut answer = String::new();
-    stream.read_line(&mut answer).await?;
-    Ok(serde_json::from_str(&answer)?)
+    let mut response = String::new();
+    stream.read_line(&mut response).await?;
+    Ok(serde_json::from_str(&response)?)
 }
 
 struct Network;
@@ -50,12 +50,12 @@ struct Peer(String);
 
 impl Peer {
     async fn call<T: DeserializeOwned>(&self, method: &str, rpc: impl Serialize) -> Result<T, RPCError<TypeConfig>> {
-        ask(&self.0, method, &rpc).await.map_err(|error| RPCError::Network(NetworkError::new(&error)))
+        send_request(&self.0, method, &rpc).await.map_err(|error| RPCError::Network(NetworkError::new(&error)))
     }
 }
 
 impl RaftNetworkV2<TypeConfig> for Peer {
-    type SnapshotData = Data;
+    type SnapshotData = SnapshotBytes;
 
     async fn append_entries(
         &mut self,
@@ -76,7 +76,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn full_snapshot(
         &mut self,
         vote: VoteOf<TypeConfig>,
-        snapshot: SnapshotOf<TypeConfig, Data>,
+        snapshot: SnapshotOf<TypeConfig, SnapshotBytes>,
         _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -84,17 +84,17 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     }
 }
 
-/// A node's answer to a client.
+/// A node's response to a client.
 #[derive(Serialize, Deserialize)]
 enum Reply {
     Told(Response),
-    /// Nothing was done. The node that leads, if this one knows.
+    /// The request had no effect. Carries the leader, if known.
     NotHere(Option<u64>),
-    /// A write may be carried out or not.
+    /// The write may or may not take effect.
     Unknown,
 }
 
-async fn answer(raft: &Node, store: &MemStateMachine, method: &str, request: Json) -> Result<Json, Box<dyn Error>> {
+async fn handle_rpc(raft: &Node, store: &MemStateMachine, method: &str, request: Json) -> Result<Json, Box<dyn Error>> {
     Ok(match method {
         "append" => to_value(raft.append_entries(from_value(request)?).await?)?,
         "vote" => to_value(raft.vote(from_value(request)?).await?)?,
@@ -102,13 +102,13 @@ async fn answer(raft: &Node, store: &MemStateMachine, method: &str, request: Jso
             type Parts = (VoteOf<TypeConfig>, SnapshotMetaOf<TypeConfig>, Vec<u8>);
             let (vote, meta, data): Parts = from_value(request)?;
             to_value(
-                raft.install_full_snapshot(vote, SnapshotOf::<TypeConfig, Data> { meta, snapshot: Cursor::new(data) })
+                raft.install_full_snapshot(vote, SnapshotOf::<TypeConfig, SnapshotBytes> { meta, snapshot: Cursor::new(data) })
                     .await?,
             )?
         }
         _ => to_value(match from_value(request)? {
             Op::Put { key, value } => put(raft, key.0.to_string(), value).await,
-            // The scenario asks for nothing else, for the store has nothing else.
+            // The store supports only put and get, so the scenario generates nothing else.
             op => get(raft, store, op.key().0.to_string()).await,
         })?,
     })
@@ -132,27 +132,27 @@ async fn get(raft: &Node, store: &MemStateMachine, client: String) -> Reply {
     }
 }
 
-/// What a node keeps: its log, and its state.
+/// The durable state of a node: its log and its state machine.
 type Disk = (Arc<MemLogStore>, Arc<MemStateMachine>);
 
-/// A cluster: what its nodes have on their disks.
+/// A cluster, represented by the durable state of each node.
 #[derive(Default)]
-struct Nodes {
+struct RaftCluster {
     disks: Mutex<BTreeMap<u64, Disk>>,
-    forgets_log: bool,
+    has_volatile_log: bool,
 }
 
-impl Service for Nodes {
-    type Object = KeyValue;
+impl Service for RaftCluster {
+    type Model = KeyValue;
 
-    fn object(&self) -> KeyValue {
+    fn model(&self) -> KeyValue {
         KeyValue
     }
 
-    async fn node(self: Arc<Self>, host: Host) {
+    async fn run_node(self: Arc<Self>, host: Host) {
         let id = u64::from(host.id().0);
         let (mut log, store) = self.disks.lock().unwrap().entry(id).or_insert_with(new_mem_store).clone();
-        if self.forgets_log {
+        if self.has_volatile_log {
             log = new_mem_store().0;
         }
         let config = Config {
@@ -162,11 +162,11 @@ impl Service for Nodes {
             ..Config::default()
         };
         let log = ObservedLog::new(log, host.clone(), &config);
-        let machine = ObservedMachine::new(store.clone(), host.clone());
+        let machine = ObservedStateMachine::new(store.clone(), host.clone());
         let raft = Raft::new(id, Arc::new(config), Network, log, machine).await.unwrap();
         if id == 1 {
             let members: BTreeMap<u64, ()> = (1..=host.nodes().len() as u64).map(|id| (id, ())).collect();
-            // It refuses if the cluster exists, as it should.
+            // This fails, as expected, if the cluster is already initialized.
             let _ = raft.initialize(members).await;
         }
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
@@ -176,38 +176,38 @@ impl Service for Nodes {
                 let (mut stream, mut line) = (BufReader::new(stream), String::new());
                 stream.read_line(&mut line).await?;
                 let (method, request): (String, Json) = serde_json::from_str(&line)?;
-                // Without an answer the connection ends, and the caller cannot know what became of its request.
-                let answer = answer(&raft, &store, &method, request)
+                // On an error, the connection closes and the outcome is unknown to the caller.
+                let response = handle_rpc(&raft, &store, &method, request)
                     .await
                     .map_err(|error| io::Error::other(error.to_string()))?;
-                stream.write_all(format!("{answer}\n").as_bytes()).await
+                stream.write_all(format!("{response}\n").as_bytes()).await
             });
         }
     }
 
-    async fn call(&self, _: &Host, call: Call<'_, Op>) -> Answer<Response> {
-        match ask(call.node, "client", call.op).await {
-            Ok(Reply::Told(response)) => Answer::Ok(response),
-            Ok(Reply::NotHere(leader)) => Answer::Refused { instead: leader.map(|id| format!("n{id}")) },
-            Ok(Reply::Unknown) => Answer::Unknown,
+    async fn call(&self, _: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        match send_request(call.node, "client", call.op).await {
+            Ok(Reply::Told(response)) => CallResult::Ok(response),
+            Ok(Reply::NotHere(leader)) => CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) },
+            Ok(Reply::Unknown) => CallResult::Unknown,
             Err(error) => error.into(),
         }
     }
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5)]
-fn every_invariant_holds() -> Nodes {
-    Nodes::default()
+fn every_invariant_holds() -> RaftCluster {
+    RaftCluster::default()
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5)]
-#[ignore = "fails on purpose"]
-fn the_log_is_lost_with_the_process() -> Nodes {
-    Nodes { forgets_log: true, ..Nodes::default() }
+#[ignore = "expected to fail"]
+fn volatile_log() -> RaftCluster {
+    RaftCluster { has_volatile_log: true, ..RaftCluster::default() }
 }
 
 #[test]
-fn a_log_that_is_lost_with_the_process_is_found() {
-    let report = failing::failure("the_log_is_lost_with_the_process");
+fn volatile_log_violates_the_storage_contract() {
+    let report = failing::failure("volatile_log");
     assert!(report.contains("storage_contract"), "{report}");
 }

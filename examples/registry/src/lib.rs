@@ -1,12 +1,12 @@
-//! A registry of services, replicated with openraft: where does `billing` listen?
+//! A service registry, replicated with openraft, that maps service names to addresses.
 //!
 //! * [`types`]: the replicated command and the openraft types.
-//! * [`log`], [`machine`]: storage in memory.
-//! * [`router`]: a network for nodes of one process.
-//! * [`node`]: a running node, and the clients' protocol.
+//! * [`log`], [`state_machine`]: in-memory storage.
+//! * [`router`]: an in-process network.
+//! * [`node`]: a running node and the client protocol.
 
 pub mod log;
-pub mod machine;
+pub mod state_machine;
 pub mod node;
 pub mod router;
 pub mod types;

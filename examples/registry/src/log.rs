@@ -1,6 +1,6 @@
-//! The log and the vote, in memory. Clones share them, so that a node finds them again after a restart.
+//! The in-memory Raft log and vote. Clones share the state, so it survives a node restart.
 
-use crate::types::App;
+use crate::types::RegistryTypeConfig;
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{Entry, LogId, OptionalSend, RaftLogReader, StorageError, Vote};
 use std::collections::BTreeMap;
@@ -8,38 +8,38 @@ use std::fmt::Debug;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A log and a vote.
-pub struct Log<C: App> {
-    state: Arc<Mutex<State<C>>>,
+/// In-memory storage for the Raft log and the vote.
+pub struct LogStore<C: RegistryTypeConfig> {
+    state: Arc<Mutex<LogStoreState<C>>>,
 }
 
-struct State<C: App> {
+struct LogStoreState<C: RegistryTypeConfig> {
     vote: Option<Vote<u64>>,
     committed: Option<LogId<u64>>,
     purged: Option<LogId<u64>>,
     entries: BTreeMap<u64, Entry<C>>,
 }
 
-impl<C: App> Default for Log<C> {
+impl<C: RegistryTypeConfig> Default for LogStore<C> {
     fn default() -> Self {
-        let state = State { vote: None, committed: None, purged: None, entries: BTreeMap::new() };
-        Log { state: Arc::new(Mutex::new(state)) }
+        let state = LogStoreState { vote: None, committed: None, purged: None, entries: BTreeMap::new() };
+        LogStore { state: Arc::new(Mutex::new(state)) }
     }
 }
 
-impl<C: App> Clone for Log<C> {
+impl<C: RegistryTypeConfig> Clone for LogStore<C> {
     fn clone(&self) -> Self {
-        Log { state: self.state.clone() }
+        LogStore { state: self.state.clone() }
     }
 }
 
-impl<C: App> Log<C> {
-    fn state(&self) -> MutexGuard<'_, State<C>> {
+impl<C: RegistryTypeConfig> LogStore<C> {
+    fn state(&self) -> MutexGuard<'_, LogStoreState<C>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<C: App> RaftLogReader<C> for Log<C> {
+impl<C: RegistryTypeConfig> RaftLogReader<C> for LogStore<C> {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -48,8 +48,8 @@ impl<C: App> RaftLogReader<C> for Log<C> {
     }
 }
 
-impl<C: App> RaftLogStorage<C> for Log<C> {
-    type LogReader = Log<C>;
+impl<C: RegistryTypeConfig> RaftLogStorage<C> for LogStore<C> {
+    type LogReader = LogStore<C>;
 
     async fn get_log_state(&mut self) -> Result<LogState<C>, StorageError<u64>> {
         let state = self.state();
@@ -57,7 +57,7 @@ impl<C: App> RaftLogStorage<C> for Log<C> {
         Ok(LogState { last_purged_log_id: state.purged, last_log_id: last.or(state.purged) })
     }
 
-    async fn get_log_reader(&mut self) -> Log<C> {
+    async fn get_log_reader(&mut self) -> LogStore<C> {
         self.clone()
     }
 

@@ -1,7 +1,7 @@
-//! A running node, and the clients' protocol: one JSON object a line, one answer a line.
+//! A running node and the client protocol, in which each request and each response is one line of JSON.
 
-use crate::machine::Machine;
-use crate::types::{App, Register};
+use crate::state_machine::RegistryStateMachine;
+use crate::types::{RegistryTypeConfig, Register};
 use openraft::error::{CheckIsLeaderError, RaftError};
 use openraft::{BasicNode, Config, Raft, SnapshotPolicy};
 use serde::{Deserialize, Serialize};
@@ -11,30 +11,30 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader
 
 /// A client's request.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum Ask {
-    /// Register a service.
+pub enum RegistryRequest {
+    /// Registers a service.
     Register(Register),
-    /// Look up where a service listens.
+    /// Looks up the address of a service.
     LookUp(String),
 }
 
-/// A node's answer.
+/// A node's response to a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Told {
-    /// It is registered.
+pub enum RegistryResponse {
+    /// The service was registered.
     Registered,
-    /// It listens here, or was never registered.
+    /// The address of the service, or `None` if it was never registered.
     Address(Option<String>),
-    /// Nothing was done: this node does not lead. Ask the leader, if it is known.
+    /// The node is not the leader, and the request had no effect. Carries the leader, if known.
     NotLeader(Option<u64>),
-    /// The request may or may not have been carried out.
+    /// The request may or may not have taken effect.
     Unknown,
 }
 
-/// The cluster's settings, for links of up to 20 ms.
+/// Returns the Raft configuration, which suits link latencies of up to 20 ms.
 ///
 /// # Panics
-/// Never: the figures are sound.
+/// Panics if openraft rejects the configuration, which does not happen with these values.
 pub fn config() -> Arc<Config> {
     let config = Config {
         cluster_name: "registry".into(),
@@ -45,56 +45,56 @@ pub fn config() -> Arc<Config> {
         max_in_snapshot_log_to_keep: 50,
         ..Config::default()
     };
-    Arc::new(config.validate().expect("the figures are sound"))
+    Arc::new(config.validate().expect("the configuration is valid"))
 }
 
-/// The members of a cluster of `nodes` nodes.
+/// Returns the members of a cluster of `nodes` nodes.
 pub fn members(nodes: u64) -> std::collections::BTreeMap<u64, BasicNode> {
     (1..=nodes).map(|id| (id, BasicNode::new(format!("n{id}")))).collect()
 }
 
-/// Answers the requests of one connection until it ends.
+/// Serves the requests on one connection until it closes.
 ///
 /// # Errors
-/// When the connection breaks.
-pub async fn serve<C: App>(connection: impl AsyncRead + AsyncWrite, raft: Raft<C>, machine: Machine) -> io::Result<()> {
+/// Returns an error if the connection fails or a request is malformed.
+pub async fn serve<C: RegistryTypeConfig>(connection: impl AsyncRead + AsyncWrite, raft: Raft<C>, machine: RegistryStateMachine) -> io::Result<()> {
     let (read, mut write) = tokio::io::split(connection);
     let mut lines = BufReader::new(read).lines();
     while let Some(line) = lines.next_line().await? {
-        let told = answer(serde_json::from_str(&line)?, &raft, &machine).await;
-        write.write_all(format!("{}\n", serde_json::to_string(&told)?).as_bytes()).await?;
+        let response = handle_request(serde_json::from_str(&line)?, &raft, &machine).await;
+        write.write_all(format!("{}\n", serde_json::to_string(&response)?).as_bytes()).await?;
     }
     Ok(())
 }
 
-/// Sends one request on a connection, and waits for its answer.
+/// Sends one request on a connection and waits for the response.
 ///
 /// # Errors
-/// When the connection breaks before the answer is complete.
-pub async fn ask(connection: impl AsyncRead + AsyncWrite, ask: &Ask) -> io::Result<Told> {
+/// Returns an error if the connection fails before a valid response arrives.
+pub async fn send_request(connection: impl AsyncRead + AsyncWrite, request: &RegistryRequest) -> io::Result<RegistryResponse> {
     let (read, mut write) = tokio::io::split(connection);
-    write.write_all(format!("{}\n", serde_json::to_string(ask)?).as_bytes()).await?;
+    write.write_all(format!("{}\n", serde_json::to_string(request)?).as_bytes()).await?;
     let line = BufReader::new(read).lines().next_line().await?;
     Ok(serde_json::from_str(&line.ok_or(io::ErrorKind::UnexpectedEof)?)?)
 }
 
-async fn answer<C: App>(ask: Ask, raft: &Raft<C>, machine: &Machine) -> Told {
-    match ask {
-        Ask::Register(register) => {
+async fn handle_request<C: RegistryTypeConfig>(request: RegistryRequest, raft: &Raft<C>, machine: &RegistryStateMachine) -> RegistryResponse {
+    match request {
+        RegistryRequest::Register(register) => {
             let leader = raft.metrics().borrow().current_leader;
             if leader != Some(raft.metrics().borrow().id) {
-                return Told::NotLeader(leader);
+                return RegistryResponse::NotLeader(leader);
             }
-            // From here on even "forward to the leader" is not a refusal: this node may have dropped the entry from its
-            // log, and another may still commit it.
-            raft.client_write(register).await.map_or(Told::Unknown, |_| Told::Registered)
+            // From here on, even "forward to the leader" is not a definite failure: this node may have dropped the
+            // entry from its log while another still commits it.
+            raft.client_write(register).await.map_or(RegistryResponse::Unknown, |_| RegistryResponse::Registered)
         }
-        Ask::LookUp(name) => match raft.ensure_linearizable().await {
-            Ok(_) => Told::Address(machine.address(&name)),
+        RegistryRequest::LookUp(name) => match raft.ensure_linearizable().await {
+            Ok(_) => RegistryResponse::Address(machine.address(&name)),
             Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward))) => {
-                Told::NotLeader(forward.leader_id)
+                RegistryResponse::NotLeader(forward.leader_id)
             }
-            Err(_) => Told::NotLeader(None),
+            Err(_) => RegistryResponse::NotLeader(None),
         },
     }
 }

@@ -1,6 +1,6 @@
-//! A network for nodes of one process: it passes each RPC to the target's `Raft`.
+//! An in-process network that passes each RPC directly to the target's `Raft`.
 
-use crate::types::App;
+use crate::types::RegistryTypeConfig;
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError, Unreachable};
 use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
@@ -12,47 +12,47 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Knows every node of the process.
-pub struct Router<C: App> {
+/// The registry of all Raft nodes in the process.
+pub struct Router<C: RegistryTypeConfig> {
     nodes: Arc<Mutex<BTreeMap<u64, Raft<C>>>>,
 }
 
-impl<C: App> Default for Router<C> {
+impl<C: RegistryTypeConfig> Default for Router<C> {
     fn default() -> Self {
         Router { nodes: Arc::default() }
     }
 }
 
-impl<C: App> Clone for Router<C> {
+impl<C: RegistryTypeConfig> Clone for Router<C> {
     fn clone(&self) -> Self {
         Router { nodes: self.nodes.clone() }
     }
 }
 
-impl<C: App> Router<C> {
+impl<C: RegistryTypeConfig> Router<C> {
     /// Adds a node, or replaces it after a restart.
     pub fn register(&self, id: u64, raft: Raft<C>) {
         self.nodes.lock().unwrap_or_else(PoisonError::into_inner).insert(id, raft);
     }
 }
 
-/// The way to one node.
-pub struct Route<C: App> {
+/// A connection to one node through the [`Router`].
+pub struct Route<C: RegistryTypeConfig> {
     router: Router<C>,
     target: u64,
 }
 
-impl<C: App> Route<C> {
+impl<C: RegistryTypeConfig> Route<C> {
     fn raft(&self) -> Option<Raft<C>> {
         self.router.nodes.lock().unwrap_or_else(PoisonError::into_inner).get(&self.target).cloned()
     }
 }
 
-fn nobody<E: std::error::Error>() -> RPCError<u64, BasicNode, E> {
+fn unknown_node<E: std::error::Error>() -> RPCError<u64, BasicNode, E> {
     RPCError::Unreachable(Unreachable::new(&io::Error::from(io::ErrorKind::NotFound)))
 }
 
-impl<C: App> RaftNetworkFactory<C> for Router<C> {
+impl<C: RegistryTypeConfig> RaftNetworkFactory<C> for Router<C> {
     type Network = Route<C>;
 
     async fn new_client(&mut self, target: u64, _node: &BasicNode) -> Route<C> {
@@ -60,14 +60,14 @@ impl<C: App> RaftNetworkFactory<C> for Router<C> {
     }
 }
 
-impl<C: App> RaftNetwork<C> for Route<C> {
+impl<C: RegistryTypeConfig> RaftNetwork<C> for Route<C> {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<C>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, BasicNode, RaftError<u64>>> {
-        let answer = self.raft().ok_or_else(nobody)?.append_entries(rpc).await;
-        answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
+        let response = self.raft().ok_or_else(unknown_node)?.append_entries(rpc).await;
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
 
     async fn install_snapshot(
@@ -75,8 +75,8 @@ impl<C: App> RaftNetwork<C> for Route<C> {
         rpc: InstallSnapshotRequest<C>,
         _option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, RPCError<u64, BasicNode, RaftError<u64, InstallSnapshotError>>> {
-        let answer = self.raft().ok_or_else(nobody)?.install_snapshot(rpc).await;
-        answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
+        let response = self.raft().ok_or_else(unknown_node)?.install_snapshot(rpc).await;
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
 
     async fn vote(
@@ -84,7 +84,7 @@ impl<C: App> RaftNetwork<C> for Route<C> {
         rpc: VoteRequest<u64>,
         _option: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, BasicNode, RaftError<u64>>> {
-        let answer = self.raft().ok_or_else(nobody)?.vote(rpc).await;
-        answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
+        let response = self.raft().ok_or_else(unknown_node)?.vote(rpc).await;
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
 }

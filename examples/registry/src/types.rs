@@ -5,19 +5,19 @@ use openraft::{BasicNode, Entry, RaftTypeConfig, TokioRuntime};
 use serde::{Deserialize, Serialize};
 use std::io::Cursor;
 
-/// Registers a service, or moves it.
+/// The command that registers a service or changes its address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Register {
-    /// The client, and the number of its request: a request that arrives twice is carried out once.
+    /// The client and its sequence number, which identify the request for deduplication.
     pub request: (u64, u64),
-    /// The service.
+    /// The name of the service.
     pub name: String,
-    /// Where it listens now.
+    /// The new address of the service.
     pub address: String,
 }
 
-/// The types of this application, whatever runs it.
-pub trait App:
+/// The openraft type configuration of this application, for any async runtime.
+pub trait RegistryTypeConfig:
     RaftTypeConfig<
         D = Register,
         R = (),
@@ -30,7 +30,7 @@ pub trait App:
 {
 }
 
-impl<C> App for C where
+impl<C> RegistryTypeConfig for C where
     C: RaftTypeConfig<
             D = Register,
             R = (),
@@ -44,7 +44,7 @@ impl<C> App for C where
 }
 
 openraft::declare_raft_types!(
-    /// On tokio.
+    /// The type configuration for the tokio runtime.
     pub Production:
         D = Register,
         R = (),

@@ -1,116 +1,125 @@
-//! Faults that could have no effect on a system. A run with such a fault proves nothing about it, and must
-//! say so: a test that cuts links without traffic passes for the wrong reason.
+//! Detects faults that cannot affect a system. Such a fault makes a run inconclusive: for example, a test that
+//! partitions links without traffic passes for the wrong reason.
 //!
-//! A system that never says who leads is struck where the last write was acknowledged.
+//! If a system does not report roles, a fault on the leader targets the node that last acknowledged a write.
 //!
-//! The host reports what shows only during the run (a pause that some tasks escape).
+//! Problems that appear only at run time, such as tasks that escape a pause, are reported by the host.
 
-use super::reason::{Reason, ReasonKind};
-use crate::fault::fold::links_of;
-use crate::fault::kind::Family;
+use super::reason::{InconclusiveReason, UnmetRequirement};
+use crate::fault::active_faults::affected_links;
+use crate::fault::definition::FaultFamily;
 use crate::fault::kinds::{FaultKind, Messages};
-use crate::fault::model::{Fault, Ineffective};
+use crate::fault::model::{Fault, IneffectiveFault};
 use crate::fault::topology::TargetRole;
 use crate::scenario::Scenario;
-use crate::sim::World;
-use crate::systems::Capabilities;
-use crate::trace::{HostId, MessageKind, Role, Trace, What};
+use crate::sim::SimulationSpec;
+use crate::systems::SystemCapabilities;
+use crate::trace::{EventKind, HostId, MessageKind, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What to do about a fault on a role that no node claims.
-const ROLE_CURE: &str = "call Host::record_role(Role::Primary, Scope::All, term) where a node begins to lead, and \
-                         with Role::Backup where it stops (a program of docs/NODES.md: a `role` line); \
-                         or name a node instead";
-/// Why a fault that only duplicates is none for a system whose hosts speak in byte streams.
-const NO_DUPLICATES: &str = "duplication cannot act on byte streams, whose receiver discards duplicates: give `loss_ppm`, \
-                             `reorder_ppm` or `jitter_ms`, too";
+/// Help text for a fault that targets a role that no node reports.
+const ROLE_HELP: &str = "call Host::record_role(Role::Leader, Scope::All, term) when a node becomes leader, and with Role::Follower when \
+ it steps down (external programs send a `role` line, see docs/NODES.md), or target a node by name";
+/// The message for a duplication-only fault in a system that uses only byte streams.
+const DUPLICATION_ON_STREAMS: &str = "duplication has no effect on byte streams, which discard duplicates; also set `loss_ppm`, `reorder_ppm` or \
+ `jitter_ms`";
 
-/// Whether a system has what faults of this family strike, as far as it says so itself.
-pub fn allows(capabilities: Capabilities, family: Family) -> bool {
+/// Returns `true` if a system with `capabilities` can be affected by faults in `family`.
+pub fn supports_family(capabilities: SystemCapabilities, family: FaultFamily) -> bool {
     match family {
-        Family::Disk => capabilities.disks,
-        Family::Members => capabilities.members,
+        FaultFamily::Disk => capabilities.disks,
+        FaultFamily::Members => capabilities.members,
         _ => true,
     }
 }
 
-/// Whether a system has what this fault strikes, as far as it says so itself.
-fn can_strike(capabilities: Capabilities, fault: &FaultKind) -> bool {
-    let names_role = [TargetRole::Leader, TargetRole::Follower].iter().any(|role| fault.names(*role));
-    allows(capabilities, fault.description().family) && (capabilities.leader || !names_role)
+/// Returns `true` if a system with `capabilities` can be affected by `fault`.
+fn can_affect(capabilities: SystemCapabilities, fault: &FaultKind) -> bool {
+    let names_role = [TargetRole::Leader, TargetRole::Follower].iter().any(|role| fault.targets_role(*role));
+    supports_family(capabilities, fault.descriptor().family) && (capabilities.leader || !names_role)
 }
 
-/// The faults of a world that could have no effect, in the order of the sentences that say why.
-pub fn check(world: &World, trace: &Trace) -> Vec<Reason> {
+/// Returns a reason for each fault that could not have had an effect, sorted by message.
+pub fn check(world: &SimulationSpec, trace: &Trace) -> Vec<InconclusiveReason> {
     let topology = &world.topology;
     let is_node = |host: HostId| (1..=topology.nodes).contains(&host.index());
-    // Which of the two (nodes to nodes, clients with nodes) ever sent a message that faults can reach.
+    // The classes of link that carried messages: `true` for node to node, `false` for client to node.
     let mut reached = BTreeSet::new();
-    let (mut has_primary, mut has_disk, mut has_streams_only) = (false, false, true);
+    let (mut has_leader, mut has_disk, mut has_streams_only) = (false, false, true);
     let faults = &world.schedule.faults;
     for event in &trace.events {
-        match event.what {
-            What::Send { to, class, .. } => {
+        match event.kind {
+            EventKind::Send { to, class, .. } => {
                 reached.insert(is_node(event.host) && is_node(to));
                 has_streams_only &= class == MessageKind::Segment;
             }
-            What::Role { role: Role::Primary, .. } => has_primary = true,
-            What::FaultBegin { fault, resolved: Some(_) } => {
-                has_primary |= faults[fault as usize].kind.names(TargetRole::Leader);
+            EventKind::Role { role: Role::Leader, .. } => has_leader = true,
+            EventKind::FaultBegin { fault, resolved: Some(_) } => {
+                has_leader |= faults[fault as usize].kind.targets_role(TargetRole::Leader);
             }
-            What::Sync { .. } => has_disk = true,
-            // It writes, and never syncs.
-            What::PowerOff { lost } => has_disk |= lost > 0,
+            EventKind::Sync { .. } => has_disk = true,
+            // The node writes to its disk but never syncs.
+            EventKind::PowerOff { lost } => has_disk |= lost > 0,
             _ => {}
         }
     }
-    let mut reasons: BTreeMap<Ineffective, ReasonKind> = BTreeMap::new();
+    let mut reasons: BTreeMap<IneffectiveFault, UnmetRequirement> = BTreeMap::new();
     let bursts = faults.iter().filter_map(|fault| match &fault.kind {
         FaultKind::Messages(Messages { chaos, .. }) => Some(*chaos),
         _ => None,
     });
     if has_streams_only && bursts.chain([world.baseline]).any(|chaos| chaos.only_duplicates()) {
-        reasons.insert(Ineffective::of::<Messages>(NO_DUPLICATES), ReasonKind::Power);
+        reasons.insert(IneffectiveFault::new::<Messages>(DUPLICATION_ON_STREAMS), UnmetRequirement::FaultEffective);
     }
     for fault in faults {
         let name = fault.kind.name();
-        let ineffective = |why| Ineffective { why, kind: name.to_owned() };
-        if let Some(role) = fault.kind.role().filter(|_| !has_primary) {
-            let why = format!("{name} cannot act on {role}: no node ever said that it leads; {ROLE_CURE}");
-            reasons.insert(ineffective(why), ReasonKind::Role);
+        let ineffective = |message| IneffectiveFault { reason: message, kind: name.to_owned() };
+        if let Some(role) = fault.kind.role().filter(|_| !has_leader) {
+            let message = format!("{name} cannot target {role}: no node reported itself as leader; {ROLE_HELP}");
+            reasons.insert(ineffective(message), UnmetRequirement::RoleReported);
             continue;
         }
         if fault.kind.is_disk() && !has_disk {
-            let why =
-                format!("{name} cannot act: no node keeps its data on its host's disk (Host::folder, Host::disk)");
-            reasons.insert(ineffective(why), ReasonKind::Power);
+            let message =
+                format!("{name} has no effect: no node stores data on its host's disk (Host::data_dir, Host::disk)");
+            reasons.insert(ineffective(message), UnmetRequirement::FaultEffective);
         }
-        let concerned: BTreeSet<bool> =
-            links_of(&fault.kind, topology, None).into_iter().map(|(from, to)| is_node(from) && is_node(to)).collect();
-        if !concerned.is_empty() && concerned.is_disjoint(&reached) {
-            let between = if concerned.contains(&true) { "between nodes" } else { "between clients and nodes" };
-            let why = format!(
-                "{name} cannot act: nothing was sent {between} through the host (Host::connect, Host::transport)"
+        let affected: BTreeSet<bool> = affected_links(&fault.kind, topology, None)
+            .into_iter()
+            .map(|(from, to)| is_node(from) && is_node(to))
+            .collect();
+        if !affected.is_empty() && affected.is_disjoint(&reached) {
+            let between = if affected.contains(&true) { "between nodes" } else { "between clients and nodes" };
+            let message = format!(
+                "{name} has no effect: nothing was sent {between} through the host (Host::connect, Host::transport)"
             );
-            reasons.insert(ineffective(why), ReasonKind::Power);
+            reasons.insert(ineffective(message), UnmetRequirement::FaultEffective);
         }
     }
-    reasons.into_iter().map(|(ineffective, what)| Reason::from_fault(what, ineffective)).collect()
+    reasons.into_iter().map(|(ineffective, kind)| InconclusiveReason::from_fault(kind, ineffective)).collect()
 }
 
-/// Whether an ineffective fault leaves the run conclusive. The nemesis knows nothing about systems, so a fault that it drew is
-/// excused if other `faults` of the run could act. A fault that the scenario names is never excused.
-pub(super) fn is_excused(reason: &Reason, scenario: &Scenario, faults: &[Fault], capabilities: Capabilities) -> bool {
-    let is_same_kind = |name: &str| reason.kind.as_deref() == Some(name);
-    let family = FaultKind::DESCRIPTIONS.iter().find(|kind| is_same_kind(kind.name)).map(|kind| kind.family);
-    // Nothing is ever sent on the links that it affects.
-    let is_idle_link = reason.what == ReasonKind::Power && family.is_some_and(Family::affects_links);
-    let is_lacking = match reason.what {
-        ReasonKind::Role => !capabilities.leader,
-        _ => is_idle_link || family.is_some_and(|family| !allows(capabilities, family)),
+/// Returns `true` if an ineffective fault does not make the run inconclusive.
+///
+/// The nemesis is unaware of a system's capabilities, so a generated fault is excused if another fault in `faults`
+/// could have an effect. A fault that the scenario specifies explicitly is never excused.
+pub(super) fn is_excused(
+    reason: &InconclusiveReason,
+    scenario: &Scenario,
+    faults: &[Fault],
+    capabilities: SystemCapabilities,
+) -> bool {
+    let is_same_kind = |name: &str| reason.fault_kind.as_deref() == Some(name);
+    let family = FaultKind::DESCRIPTORS.iter().find(|kind| is_same_kind(kind.name)).map(|kind| kind.family);
+    // No message is ever sent on the affected links.
+    let is_idle_link =
+        reason.requirement == UnmetRequirement::FaultEffective && family.is_some_and(FaultFamily::affects_links);
+    let is_lacking = match reason.requirement {
+        UnmetRequirement::RoleReported => !capabilities.leader,
+        _ => is_idle_link || family.is_some_and(|family| !supports_family(capabilities, family)),
     };
     let can_act =
-        |fault: &Fault| can_strike(capabilities, &fault.kind) && !(is_idle_link && is_same_kind(fault.kind.name()));
+        |fault: &Fault| can_affect(capabilities, &fault.kind) && !(is_idle_link && is_same_kind(fault.kind.name()));
     let is_named = scenario.faults.iter().any(|fault| is_same_kind(fault.kind.name()) && !can_act(fault));
     is_lacking && scenario.nemesis.is_some() && !is_named && faults.iter().any(can_act)
 }

@@ -1,58 +1,64 @@
 //! The reasons for which a run is inconclusive.
 
-use crate::fault::model::Ineffective;
-use crate::scenario::Situation;
+use crate::fault::model::IneffectiveFault;
+use crate::scenario::CoveragePoint;
 use serde::{Deserialize, Serialize};
 
-/// A reason why a run proves nothing, or less than it should.
+/// A reason why a run is inconclusive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reason {
-    /// What the run lacked.
-    pub what: ReasonKind,
-    /// The same in a sentence.
-    pub why: String,
-    /// The name of the kind of fault that the reason is about, if any.
+pub struct InconclusiveReason {
+    /// The requirement that the run did not meet.
+    pub requirement: UnmetRequirement,
+    /// A one-sentence explanation.
+    pub message: String,
+    /// The name of the fault kind that the reason concerns, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kind: Option<String>,
+    pub fault_kind: Option<String>,
 }
 
-impl Reason {
+impl InconclusiveReason {
     /// Creates a reason that is not about a fault.
-    pub fn new(what: ReasonKind, why: String) -> Reason {
-        Reason { what, why, kind: None }
+    pub fn new(requirement: UnmetRequirement, message: String) -> InconclusiveReason {
+        InconclusiveReason { requirement, message, fault_kind: None }
     }
 
-    pub(super) fn from_fault(what: ReasonKind, Ineffective { why, kind }: Ineffective) -> Reason {
-        Reason { what, why, kind: Some(kind) }
+    pub(super) fn from_fault(
+        requirement: UnmetRequirement,
+        IneffectiveFault { reason, kind }: IneffectiveFault,
+    ) -> InconclusiveReason {
+        InconclusiveReason { requirement, message: reason, fault_kind: Some(kind) }
     }
 }
 
-/// The requirement that a run did not meet.
+/// A requirement for a conclusive run that was not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-pub enum ReasonKind {
-    /// The checker's budget ended before it had an answer.
-    Answer,
-    /// Too few operations were acknowledged: in all, or on some key after the last fault.
-    Service,
-    /// Only one leader acknowledged operations: no failover was survived.
+pub enum UnmetRequirement {
+    /// The checker ran out of budget.
+    CheckerBudget,
+    /// Too few operations were acknowledged, either overall or on some key after the last fault.
+    Acknowledgements,
+    /// Only one leader acknowledged operations, so failover was not tested.
     SecondLeader,
-    /// A situation that the scenario requires did not occur.
-    Situation(Situation),
-    /// A fault names a role that no node ever claimed.
-    Role,
-    /// A fault could have no effect on this system.
-    Power,
-    /// A fault did not fire, was too short to be noticed, or no client operation could have exposed it.
-    Trial,
-    /// A node responded differently to the same events: its behaviour is not a function of the seed.
-    Repetition,
+    /// A required coverage point was not hit.
+    Coverage(CoveragePoint),
+    /// A fault targets a role that no node ever reported.
+    RoleReported,
+    /// A fault cannot affect this system.
+    FaultEffective,
+    /// A fault did not fire, was too short to be detected, or could not have been exposed by any client operation.
+    FaultExercised,
+    /// A node responded differently to the same events, so it is not deterministic.
+    Determinism,
 }
 
-impl ReasonKind {
-    /// Whether a run can miss this requirement by chance, so that another seed may meet it.
+impl UnmetRequirement {
+    /// Returns `true` if a run can miss this requirement by chance, so that another seed may meet it.
     pub(super) fn depends_on_seed(self) -> bool {
-        matches!(self, ReasonKind::SecondLeader | ReasonKind::Situation(_) | ReasonKind::Trial)
+        matches!(
+            self,
+            UnmetRequirement::SecondLeader | UnmetRequirement::Coverage(_) | UnmetRequirement::FaultExercised
+        )
     }
 }

@@ -1,80 +1,80 @@
-//! What a test may conclude from seeds that prove nothing.
+//! Aggregates inconclusive seeds into a result for the whole test.
 //!
-//! A run may lack some things by chance: no second leader acknowledged anything, a situation did not occur, or clients
-//! asked for too little while a fault lasted. It is enough if one seed of the test had them, so they are required of the
-//! test as a whole. Everything else that a run may lack (an answer of the checker, acknowledgements, a fault that had an
-//! effect) counts against its seed, and the author of the test decides how many such seeds it tolerates.
+//! Some requirements depend on chance: a second leader, a coverage point, or enough client operations during a fault.
+//! It is sufficient for one seed to meet each of them. Every seed must meet the other requirements (a checker result,
+//! enough acknowledgements, effective faults), and the test's policy sets how many seeds may fail to do so.
 
-use super::reason::{Reason, ReasonKind};
+use super::reason::{InconclusiveReason, UnmetRequirement};
 use std::collections::BTreeMap;
 
-/// The policy of a test for seeds that prove nothing.
+/// The number of inconclusive seeds that a test allows.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 #[non_exhaustive]
-pub enum Inconclusive {
-    /// It fails.
+pub enum InconclusivePolicy {
+    /// Any inconclusive seed fails the test.
     #[default]
     Fail,
-    /// It passes, whatever the runs lacked, and says so on standard error.
+    /// The test passes regardless, and prints a note to stderr.
     Allow,
-    /// It passes if they are no more than this share of all seeds, from 0 to 1.
+    /// The test passes if at most this fraction (0 to 1) of the seeds is inconclusive.
     UpTo(f64),
 }
 
-/// Inconclusive seeds that fail a test.
-pub(crate) struct Shortfall {
-    /// The first of them, and its reason.
+/// A summary of the inconclusive seeds that cause a test to fail.
+pub(crate) struct InconclusiveSeeds {
+    /// The first inconclusive seed.
     pub seed: u64,
-    pub why: String,
-    /// How many they are, and how many seeds the test ran.
+    pub reason: String,
+    /// The number of inconclusive seeds, out of `seeds` in total.
     pub count: u64,
     pub seeds: u64,
-    /// How many the policy tolerates; `None` if one seed had to meet a requirement and none did.
+    /// The number that the policy allows, or `None` if a requirement had to be met by one seed and none met it.
     pub tolerated: Option<u64>,
 }
 
-/// What the seeds of a test lacked.
+/// The unmet requirements across the seeds of a test.
 #[derive(Default)]
-pub(crate) struct Tally {
+pub(crate) struct InconclusiveTally {
     seeds: u64,
-    /// Seeds that lack something that every seed needs, and why.
-    own: Vec<(u64, String)>,
-    /// What seeds may lack by chance: how many lacked it, and the reason that the first of them gave.
-    luck: BTreeMap<ReasonKind, (u64, u64, String)>,
+    /// The seeds that missed a per-seed requirement, with the reason.
+    inconclusive: Vec<(u64, String)>,
+    /// For each chance-dependent requirement: the number of seeds that missed it, the first such seed, and its reason.
+    missed_by_chance: BTreeMap<UnmetRequirement, (u64, u64, String)>,
 }
 
-impl Tally {
+impl InconclusiveTally {
     /// Adds a seed without failures.
-    pub(crate) fn add(&mut self, seed: u64, reasons: &[Reason]) {
+    pub(crate) fn add(&mut self, seed: u64, reasons: &[InconclusiveReason]) {
         self.seeds += 1;
-        for reason in reasons.iter().filter(|reason| reason.what.depends_on_seed()) {
-            self.luck.entry(reason.what).or_insert_with(|| (0, seed, reason.why.clone())).0 += 1;
+        for reason in reasons.iter().filter(|reason| reason.requirement.depends_on_seed()) {
+            self.missed_by_chance.entry(reason.requirement).or_insert_with(|| (0, seed, reason.message.clone())).0 += 1;
         }
-        let own = reasons.iter().find(|reason| !reason.what.depends_on_seed());
-        self.own.extend(own.map(|reason| (seed, reason.why.clone())));
+        let per_seed = reasons.iter().find(|reason| !reason.requirement.depends_on_seed());
+        self.inconclusive.extend(per_seed.map(|reason| (seed, reason.message.clone())));
     }
 
-    /// Returns the seeds that fail the test under `policy`, if any. `is_whole` says whether all seeds of the test were run: a
-    /// subset need not meet every requirement.
-    pub(crate) fn shortfall(&self, policy: Inconclusive, is_whole: bool) -> Option<Shortfall> {
-        let (count, seeds) = (self.own.len() as u64, self.seeds);
+    /// Returns the inconclusive seeds if they fail the test under `policy`. Chance-dependent requirements apply only if
+    /// `is_full_run` is set, meaning that all seeds were run.
+    pub(crate) fn check(&self, policy: InconclusivePolicy, is_full_run: bool) -> Option<InconclusiveSeeds> {
+        let (count, seeds) = (self.inconclusive.len() as u64, self.seeds);
         let tolerated = match policy {
-            Inconclusive::Fail => 0,
-            Inconclusive::UpTo(share) => (share * seeds as f64) as u64,
-            Inconclusive::Allow => return None,
+            InconclusivePolicy::Fail => 0,
+            InconclusivePolicy::UpTo(fraction) => (fraction * seeds as f64) as u64,
+            InconclusivePolicy::Allow => return None,
         };
         if count > tolerated {
-            let (seed, why) = self.own[0].clone();
-            return Some(Shortfall { seed, why, count, seeds, tolerated: Some(tolerated) });
+            let (seed, reason) = self.inconclusive[0].clone();
+            return Some(InconclusiveSeeds { seed, reason, count, seeds, tolerated: Some(tolerated) });
         }
-        let (count, seed, why) = self.luck.values().find(|(count, ..)| is_whole && *count == seeds)?.clone();
-        Some(Shortfall { seed, why, count, seeds, tolerated: None })
+        let (count, seed, reason) =
+            self.missed_by_chance.values().find(|(count, ..)| is_full_run && *count == seeds)?.clone();
+        Some(InconclusiveSeeds { seed, reason, count, seeds, tolerated: None })
     }
 
-    /// The remark about a test that passes although some seeds prove nothing.
+    /// Returns a note for a test that passes despite inconclusive seeds.
     pub(crate) fn note(&self) -> Option<String> {
-        let (seed, why) = self.own.first()?;
-        Some(format!("{} of {} seeds prove nothing; seed {seed}: {why}", self.own.len(), self.seeds))
+        let (seed, reason) = self.inconclusive.first()?;
+        Some(format!("{} of {} seeds were inconclusive; seed {seed}: {reason}", self.inconclusive.len(), self.seeds))
     }
 }
 
@@ -82,34 +82,51 @@ impl Tally {
 mod tests {
     use super::*;
 
-    fn verdict(seeds: &[&[ReasonKind]], policy: Inconclusive, is_whole: bool) -> Option<String> {
-        let mut tally = Tally::default();
+    fn verdict(seeds: &[&[UnmetRequirement]], policy: InconclusivePolicy, is_full_run: bool) -> Option<String> {
+        let mut tally = InconclusiveTally::default();
         for (kinds, seed) in seeds.iter().zip(10..) {
-            tally.add(seed, &Vec::from_iter(kinds.iter().map(|what| Reason::new(*what, format!("{what:?}")))));
+            tally.add(
+                seed,
+                &Vec::from_iter(
+                    kinds.iter().map(|requirement| InconclusiveReason::new(*requirement, format!("{requirement:?}"))),
+                ),
+            );
         }
-        let Shortfall { seed, why, count, tolerated, .. } = tally.shortfall(policy, is_whole)?;
-        Some(tolerated.map_or(why, |most| format!("{count} > {most}, first {seed}")))
+        let InconclusiveSeeds { seed, reason, count, tolerated, .. } = tally.check(policy, is_full_run)?;
+        Some(tolerated.map_or(reason, |max| format!("{count} > {max}, first {seed}")))
     }
 
     #[test]
-    fn luck_is_asked_of_all_seeds_together() {
-        let lucky: &[&[ReasonKind]] = &[&[ReasonKind::SecondLeader], &[ReasonKind::Trial], &[ReasonKind::SecondLeader]];
-        assert_eq!(verdict(lucky, Inconclusive::Fail, true), None);
-        let one: &[ReasonKind] = &[ReasonKind::SecondLeader];
-        let never = &[one; 3];
-        assert_eq!(verdict(never, Inconclusive::Fail, true), Some("SecondLeader".into()));
-        assert_eq!(verdict(never, Inconclusive::UpTo(1.0), true), Some("SecondLeader".into()));
-        assert_eq!(verdict(never, Inconclusive::Allow, true), None);
-        assert_eq!(verdict(never, Inconclusive::Fail, false), None, "one seed is not the test");
+    fn chance_dependent_requirement_needs_only_one_seed() {
+        let mixed: &[&[UnmetRequirement]] = &[
+            &[UnmetRequirement::SecondLeader],
+            &[UnmetRequirement::FaultExercised],
+            &[UnmetRequirement::SecondLeader],
+        ];
+        assert_eq!(verdict(mixed, InconclusivePolicy::Fail, true), None);
+        let first: &[UnmetRequirement] = &[UnmetRequirement::SecondLeader];
+        let never = &[first; 3];
+        assert_eq!(verdict(never, InconclusivePolicy::Fail, true), Some("SecondLeader".into()));
+        assert_eq!(verdict(never, InconclusivePolicy::UpTo(1.0), true), Some("SecondLeader".into()));
+        assert_eq!(verdict(never, InconclusivePolicy::Allow, true), None);
+        assert_eq!(
+            verdict(never, InconclusivePolicy::Fail, false),
+            None,
+            "a partial run need not meet every requirement"
+        );
     }
 
     #[test]
-    fn what_a_seed_lacks_itself_counts_against_the_quota() {
-        let seeds: &[&[ReasonKind]] =
-            &[&[], &[ReasonKind::Service, ReasonKind::SecondLeader], &[], &[ReasonKind::Power]];
-        assert_eq!(verdict(seeds, Inconclusive::Fail, false), Some("2 > 0, first 11".into()));
-        assert_eq!(verdict(seeds, Inconclusive::UpTo(0.49), true), Some("2 > 1, first 11".into()));
-        assert_eq!(verdict(seeds, Inconclusive::UpTo(0.5), true), None);
-        assert_eq!(verdict(seeds, Inconclusive::Allow, true), None);
+    fn per_seed_requirements_count_against_the_policy() {
+        let seeds: &[&[UnmetRequirement]] = &[
+            &[],
+            &[UnmetRequirement::Acknowledgements, UnmetRequirement::SecondLeader],
+            &[],
+            &[UnmetRequirement::FaultEffective],
+        ];
+        assert_eq!(verdict(seeds, InconclusivePolicy::Fail, false), Some("2 > 0, first 11".into()));
+        assert_eq!(verdict(seeds, InconclusivePolicy::UpTo(0.49), true), Some("2 > 1, first 11".into()));
+        assert_eq!(verdict(seeds, InconclusivePolicy::UpTo(0.5), true), None);
+        assert_eq!(verdict(seeds, InconclusivePolicy::Allow, true), None);
     }
 }

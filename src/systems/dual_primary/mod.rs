@@ -1,69 +1,74 @@
-//! Two primaries that take each other's place: what a well-meaning team builds without consensus.
+//! Dual-primary replication: timeout-based failover between sites, without consensus.
 //!
-//! Every site is the home of its share of the keys (key modulo the number of home sites). One node there, the *holder*,
-//! serves them; any other node proxies a client to the holder. Within a site replication is synchronous, so a node's
-//! death loses nothing. Across sites it is asynchronous, because the wide area is slow. A holder that has been silent
-//! for `takeover_after` is presumed dead. The next node in line then takes its keys over, and hands them back when a
-//! node further up the line has returned. State that diverged meanwhile is merged: last writer wins.
+//! Each site is the home of one shard of the keys (the key modulo the number of home sites). One node, the *holder*,
+//! serves the shard, and other nodes proxy requests to it. Replication is synchronous within a site, so a single crash
+//! loses nothing, and asynchronous across sites. A holder that has been silent for `takeover_after` is presumed to have
+//! crashed. The next node in the succession order then takes over its shard, and hands it back when a preferred node
+//! returns. Divergent state is merged by last-writer-wins.
 //!
-//! In health it is linearizable. Under a cut that outlasts `takeover_after` each side takes the other's keys over, for
-//! *silent* is not *dead*. A quorum is missing, and that is the lesson.
+//! Without faults, the system is linearizable. During a partition longer than `takeover_after`, each side takes over
+//! the other's keys, because it cannot distinguish a partition from a crash. This split-brain demonstrates the need for
+//! a quorum.
 //!
-//! * `replica`: the store with versions; merging. `shards`: which nodes may hold which keys, and in which order.
-//! * `contact`: when each peer was heard from, and what it still has to get. `wire`: messages.
-//! * `node`: one process. `roles`: taking over and handing back. `service`: serving clients.
-//! * `shipping`: replication to each peer.
+//! * `replica`: the versioned store and merging.
+//! * `shards`: the shards and their succession order.
+//! * `peers`: failure detection and replication progress for each peer.
+//! * `messages`: the messages between nodes.
+//! * `node`: the state and main loop of a process.
+//! * `failover`: takeover and handback.
+//! * `service`: client request handling.
+//! * `replication`: replication to each peer.
 
-mod contact;
+mod failover;
+mod messages;
 mod node;
+mod peers;
 mod replica;
-mod roles;
+mod replication;
 mod service;
 mod shards;
-mod shipping;
-mod wire;
 
 #[cfg(test)]
 mod tests;
 
-use super::{Capabilities, Cluster, Deployment, Process};
+use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
-use node::{Disk, Node};
-use shards::Layout;
+use node::{Node, PersistentState};
+use shards::ShardLayout;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 /// A dual-primary cluster. It owns the nodes' disks.
 pub(crate) struct DualPrimaryCluster {
-    layout: Arc<Layout>,
-    disks: BTreeMap<HostId, Arc<Mutex<Disk>>>,
+    layout: Arc<ShardLayout>,
+    disks: BTreeMap<HostId, Arc<Mutex<PersistentState>>>,
 }
 
 impl DualPrimaryCluster {
-    /// A fresh cluster.
+    /// Creates a cluster with empty disks.
     ///
     /// # Panics
-    /// If every site is a witness: no key would have a home.
+    /// Panics if no site can be the home of a key.
     pub(crate) fn new(deployment: &Deployment) -> DualPrimaryCluster {
-        let layout = Arc::new(Layout::new(deployment));
-        let disk = |node| (node, Arc::new(Mutex::new(Disk::blank(&layout))));
+        let layout = Arc::new(ShardLayout::new(deployment));
+        let disk = |node| (node, Arc::new(Mutex::new(PersistentState::new(&layout))));
         DualPrimaryCluster { disks: deployment.nodes().map(disk).collect(), layout }
     }
 }
 
 impl Cluster for DualPrimaryCluster {
-    fn process(&self, host: Host) -> Process {
+    fn node_process(&self, host: Host) -> ProcessFuture {
         let disk = self.disks[&host.id()].clone();
         Box::pin(Node::run(host, self.layout.clone(), disk))
     }
 
-    fn state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(lock(&self.disks[&node]).replica.values())
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { disks: false, members: false, leader: true }
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities { disks: false, members: false, leader: true }
     }
 }

@@ -1,68 +1,69 @@
-//! The store of one node: versioned values, tombstones and sessions, merged by last writer wins.
+//! A node's store of versioned values, tombstones and sessions, merged by last-writer-wins.
 //!
-//! Merging is commutative and idempotent, so that updates may arrive in any order and any number of times.
+//! Merging is commutative and idempotent, so updates may be reordered or duplicated.
 
-use crate::kv::store::Session;
-use crate::kv::{Applied, Command, Key, Op, Response, Tag, Value};
+use crate::kv::store::ClientSession;
+use crate::kv::{ApplyResult, Command, Key, Op, RequestId, Response, Value};
 use crate::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Orders writes: the clock of the node that served it, which never falls behind a version it has seen.
+/// The version of a write: a hybrid timestamp from the serving node that is greater than any version that the node has
+/// seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Version {
-    /// Nanoseconds, or one more than the highest stamp seen.
-    pub stamp: u64,
-    /// The node; breaks ties.
+    /// The wall-clock time in nanoseconds, or one more than the highest timestamp seen if that is greater.
+    pub timestamp: u64,
+    /// The serving node, used to break ties.
     pub node: HostId,
 }
 
 /// The latest write of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Record {
-    /// The value; `None` is a tombstone.
+pub(crate) struct VersionedValue {
+    /// The value, or `None` for a tombstone.
     pub value: Option<Value>,
-    /// When it was written.
     pub version: Version,
-    /// The command that wrote it.
-    pub tag: Tag,
+    /// The request that wrote the value.
+    pub request_id: RequestId,
 }
 
-/// What replicas send each other: a write, a session's progress, or (usually) both.
+/// The unit of replication: a write, a session's progress, or usually both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Update {
-    /// A key's record.
-    pub write: Option<(Key, Record)>,
+    pub write: Option<(Key, VersionedValue)>,
     /// A session's last command.
-    pub session: Option<(u64, Session)>,
+    pub session: Option<(u64, ClientSession)>,
 }
 
-/// One node's copy of everything.
+/// One node's copy of all data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Replica {
-    records: BTreeMap<Key, Record>,
-    sessions: BTreeMap<u64, Session>,
-    /// The highest stamp seen.
+    records: BTreeMap<Key, VersionedValue>,
+    sessions: BTreeMap<u64, ClientSession>,
+    /// The highest timestamp seen.
     clock: u64,
 }
 
 impl Replica {
-    /// The value of a key.
     pub(crate) fn get(&self, key: Key) -> Option<Value> {
         self.records.get(&key).and_then(|record| record.value)
     }
 
-    /// All keys that have a value.
+    /// Returns all key-value pairs, excluding tombstones.
     pub(crate) fn values(&self) -> BTreeMap<Key, Value> {
         self.records.iter().filter_map(|(key, record)| Some((*key, record.value?))).collect()
     }
 
-    /// Applies a write command exactly once, at `now_ns` on `node`. Also returns the update to replicate, if any.
-    pub(crate) fn apply(&mut self, command: &Command, now_ns: u64, node: HostId) -> (Applied, Option<Update>) {
-        let tag = command.tag;
-        match self.sessions.get(&tag.session) {
-            Some(session) if session.last == tag.sequence => return (Applied::Repeated(session.outcome), None),
-            Some(session) if session.last > tag.sequence => return (Applied::Stale, None),
+    /// Applies a write command exactly once, at `now_ns` on `node`. Returns the result and the update to replicate, if
+    /// any.
+    pub(crate) fn apply(&mut self, command: &Command, now_ns: u64, node: HostId) -> (ApplyResult, Option<Update>) {
+        let request_id = command.request_id;
+        match self.sessions.get(&request_id.session) {
+            Some(session) if session.last == request_id.sequence => {
+                return (ApplyResult::Repeated(session.outcome), None);
+            }
+            Some(session) if session.last > request_id.sequence => return (ApplyResult::Stale, None),
             _ => {}
         }
         let key = command.op.key();
@@ -76,18 +77,18 @@ impl Replica {
         };
         let write = written.map(|value| {
             self.clock = now_ns.max(self.clock + 1);
-            (key, Record { value, version: Version { stamp: self.clock, node }, tag })
+            (key, VersionedValue { value, version: Version { timestamp: self.clock, node }, request_id })
         });
-        let session = Some((tag.session, Session { last: tag.sequence, outcome }));
+        let session = Some((request_id.session, ClientSession { last: request_id.sequence, outcome }));
         let update = Update { write, session };
         self.merge(&update);
-        (Applied::Fresh(outcome), Some(update))
+        (ApplyResult::Fresh(outcome), Some(update))
     }
 
-    /// Merges an update; returns the part that was news, if any.
+    /// Merges an update and returns the part of it that was new, if any.
     pub(crate) fn merge(&mut self, update: &Update) -> Option<Update> {
         let write = update.write.filter(|(key, record)| {
-            self.clock = self.clock.max(record.version.stamp);
+            self.clock = self.clock.max(record.version.timestamp);
             self.records.get(key).is_none_or(|known| known.version < record.version)
         });
         let session =
@@ -97,8 +98,8 @@ impl Replica {
         (write.is_some() || session.is_some()).then_some(Update { write, session })
     }
 
-    /// The whole state, as updates.
-    pub(crate) fn everything(&self) -> Vec<Update> {
+    /// Returns the full state as a list of updates.
+    pub(crate) fn to_updates(&self) -> Vec<Update> {
         let writes = self.records.iter().map(|(key, record)| Update { write: Some((*key, *record)), session: None });
         let sessions = self.sessions.iter().map(|(id, session)| Update { write: None, session: Some((*id, *session)) });
         writes.chain(sessions).collect()
@@ -112,7 +113,7 @@ mod tests {
     use rand::seq::SliceRandom;
 
     fn command(session: u64, sequence: u64, op: Op) -> Command {
-        Command { tag: Tag { session, sequence }, op }
+        Command { request_id: RequestId { session, sequence }, op }
     }
 
     #[test]
@@ -143,38 +144,38 @@ mod tests {
             shuffled.shuffle(&mut rng::stream(seed, "merge"));
             assert_eq!(merged(&shuffled), reference, "seed {seed}");
         }
-        assert_eq!(merged(&reference.everything()), reference, "everything is everything");
+        assert_eq!(merged(&reference.to_updates()), reference, "the full state should reproduce the replica");
     }
 
     #[test]
-    fn a_write_is_always_newer_than_what_its_node_has_seen() {
+    fn write_supersedes_all_versions_that_its_node_has_seen() {
         let (key, mut ahead, mut behind) = (Key(1), Replica::default(), Replica::default());
         let (_, early) = ahead.apply(&command(1, 1, Op::Put { key, value: 1 }), 1_000, HostId(1));
         behind.merge(&early.unwrap());
         let (_, late) = behind.apply(&command(2, 1, Op::Put { key, value: 2 }), 10, HostId(2));
         ahead.merge(&late.unwrap());
-        assert_eq!(ahead.get(key), Some(2), "the clock of node 2 is behind, its write is not");
+        assert_eq!(ahead.get(key), Some(2), "the later write should win although node 2's clock is behind");
     }
 
     #[test]
-    fn a_retry_is_answered_by_another_replica_too() {
+    fn retry_is_deduplicated_by_another_replica() {
         let (key, mut first, mut second) = (Key(1), Replica::default(), Replica::default());
         let cas = command(1, 1, Op::Cas { key, expected: None, new: 5 });
         let (applied, update) = first.apply(&cas, 1, HostId(1));
-        assert_eq!(applied, Applied::Fresh(Response::Swapped));
+        assert_eq!(applied, ApplyResult::Fresh(Response::Swapped));
         second.merge(&update.unwrap());
-        assert_eq!(second.apply(&cas, 2, HostId(2)), (Applied::Repeated(Response::Swapped), None));
+        assert_eq!(second.apply(&cas, 2, HostId(2)), (ApplyResult::Repeated(Response::Swapped), None));
         let older = command(1, 0, Op::Put { key, value: 9 });
-        assert_eq!(second.apply(&older, 3, HostId(2)).0, Applied::Stale);
+        assert_eq!(second.apply(&older, 3, HostId(2)).0, ApplyResult::Stale);
     }
 
     #[test]
-    fn a_mismatch_is_remembered_so_that_a_late_copy_cannot_swap() {
+    fn failed_cas_is_cached_so_that_a_late_duplicate_cannot_succeed() {
         let (key, mut replica) = (Key(1), Replica::default());
         let cas = command(1, 1, Op::Cas { key, expected: Some(7), new: 8 });
-        assert_eq!(replica.apply(&cas, 1, HostId(1)).0, Applied::Fresh(Response::Mismatch { found: None }));
+        assert_eq!(replica.apply(&cas, 1, HostId(1)).0, ApplyResult::Fresh(Response::Mismatch { found: None }));
         replica.apply(&command(2, 1, Op::Put { key, value: 7 }), 2, HostId(1));
-        assert_eq!(replica.apply(&cas, 3, HostId(1)).0, Applied::Repeated(Response::Mismatch { found: None }));
+        assert_eq!(replica.apply(&cas, 3, HostId(1)).0, ApplyResult::Repeated(Response::Mismatch { found: None }));
         assert_eq!(replica.get(key), Some(7));
     }
 }

@@ -1,51 +1,51 @@
-//! Serving clients: at this node if it serves the key, else through the node that does.
+//! Client request handling. A node serves the keys that it holds and proxies the rest.
 
 use super::node::Node;
 use crate::host::lock;
 use crate::host::transport::CallError;
-use crate::kv::{Applied, Command, Op, Response};
-use crate::systems::message::decode;
-use crate::systems::protocol::{Reply, Request};
+use crate::kv::{ApplyResult, Command, Op, Response};
+use crate::systems::codec::decode;
+use crate::systems::protocol::{ClientReply, ClientRequest};
 use crate::trace::{HostId, MessageKind};
 use std::rc::Rc;
 
 impl Node {
-    /// Serves a request that came from a client or, proxied, from another node.
-    pub(crate) async fn serve(self: &Rc<Self>, from: HostId, request: Request, payload: Vec<u8>) -> Reply {
+    /// Handles a request from a client, or one that another node has proxied.
+    pub(crate) async fn serve(self: &Rc<Self>, from: HostId, request: ClientRequest, payload: Vec<u8>) -> ClientReply {
         let command = request.command;
-        let shard = self.layout.shard(command.op.key());
+        let shard = self.layout.shard_of(command.op.key());
         let holder = self.claim(shard).holder;
         if holder == self.id() {
             return self.execute(shard, &command).await;
         }
-        // At most one hop: two nodes that disagree must not pass a request back and forth. And a witness serves no
-        // clients: it would route around every cut, and become a hidden single point of failure.
-        if self.memory.borrow().contacts.is_peer(from) || self.layout.is_witness(self.id()) {
-            return Reply::Refused { hint: None };
+        // Proxy at most once, so that two nodes that disagree do not forward a request in a loop. A witness never
+        // proxies, because it would route around every partition and become a hidden single point of failure.
+        if self.memory.borrow().peer_table.is_peer(from) || self.layout.is_witness(self.id()) {
+            return ClientReply::Refused { hint: None };
         }
         let deadline = self.layout.takeover_after;
         match self.host.transport().call(holder, MessageKind::Request, payload, deadline, None).await {
             Ok(bytes) => {
-                self.memory.borrow_mut().contacts.answered(holder, self.host.local_ns());
-                decode(&bytes).unwrap_or(Reply::Unknown)
+                self.memory.borrow_mut().peer_table.on_response(holder, self.host.local_ns());
+                decode(&bytes).unwrap_or(ClientReply::Unknown)
             }
-            Err(CallError::NotSent) => Reply::Refused { hint: None },
-            Err(CallError::Deadline | CallError::Broken) => unknown(&command),
+            Err(CallError::NotSent) => ClientReply::Refused { hint: None },
+            Err(CallError::Deadline | CallError::Broken) => indeterminate_reply(&command),
         }
     }
 
-    async fn execute(self: &Rc<Self>, shard: u16, command: &Command) -> Reply {
-        let Some(term) = self.serves(shard) else { return Reply::Refused { hint: None } };
-        let Some(outcome) = self.apply(command) else { return Reply::Unknown };
-        let upto = self.memory.borrow().contacts.end();
-        if !self.neighbours_have(shard, term, upto).await {
-            return unknown(command);
+    async fn execute(self: &Rc<Self>, shard: u16, command: &Command) -> ClientReply {
+        let Some(term) = self.serving_term(shard) else { return ClientReply::Refused { hint: None } };
+        let Some(outcome) = self.apply(command) else { return ClientReply::Unknown };
+        let upto = self.memory.borrow().peer_table.end();
+        if !self.wait_for_local_replication(shard, term, upto).await {
+            return indeterminate_reply(command);
         }
-        self.host.record_acknowledge(command.tag, command.op.key(), term);
-        Reply::Ok { outcome, acknowledged_by: self.id(), term }
+        self.host.record_acknowledge(command.request_id, command.op.key(), term);
+        ClientReply::Ok { outcome, acknowledged_by: self.id(), term }
     }
 
-    /// Reads or writes the replica; `None` for a command older than its session's last.
+    /// Applies a command to the replica. Returns `None` if it is older than its session's last command.
     fn apply(&self, command: &Command) -> Option<Response> {
         let key = command.op.key();
         let mut disk = lock(&self.disk);
@@ -55,33 +55,35 @@ impl Node {
         let (applied, update) = disk.replica.apply(command, self.host.wall_ns(), self.id());
         if let Some(update) = update {
             if update.write.is_some() {
-                self.host.record_apply(command.tag, key);
+                self.host.record_apply(command.request_id, key);
             }
-            self.memory.borrow_mut().contacts.push(update);
+            self.memory.borrow_mut().peer_table.push(update);
             self.changed.notify_waiters();
         }
         match applied {
-            Applied::Fresh(outcome) | Applied::Repeated(outcome) => Some(outcome),
-            Applied::Stale => None,
+            ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => Some(outcome),
+            ApplyResult::Stale => None,
         }
     }
 
-    /// Waits until every neighbour that answers has every update before `upto`. Reads wait too: a value that was read
-    /// must survive this node. `false` if this node stops serving the shard in this term first.
-    async fn neighbours_have(&self, shard: u16, term: u64, upto: u64) -> bool {
+    /// Waits until every responsive same-site peer has all updates before `upto`. Returns `false` if this node stops
+    /// serving the shard in `term` first.
+    ///
+    /// Reads also wait, because a value that has been read must survive a crash of this node.
+    async fn wait_for_local_replication(&self, shard: u16, term: u64, upto: u64) -> bool {
         loop {
             let changed = self.changed.notified();
-            if self.serves(shard) != Some(term) {
+            if self.serving_term(shard) != Some(term) {
                 return false;
             }
             let now_ns = self.host.local_ns();
             let all_have = {
-                let contacts = &self.memory.borrow().contacts;
+                let peer_table = &self.memory.borrow().peer_table;
                 self.neighbours().all(|neighbour| {
                     let has = |neighbour| {
-                        contacts.peer(neighbour).is_some_and(|peer| !peer.needs_exchange() && peer.acked >= upto)
+                        peer_table.peer(neighbour).is_some_and(|peer| !peer.needs_exchange() && peer.acked >= upto)
                     };
-                    !contacts.answers(neighbour, now_ns) || has(neighbour)
+                    !peer_table.is_responsive(neighbour, now_ns) || has(neighbour)
                 })
             };
             if all_have {
@@ -92,7 +94,7 @@ impl Node {
     }
 }
 
-/// The reply to a command that may have been executed. A read has no effect, so it is refused instead.
-fn unknown(command: &Command) -> Reply {
-    if command.op.is_write() { Reply::Unknown } else { Reply::Refused { hint: None } }
+/// Returns the reply for a command that may have been executed. A read has no effect, so it is refused instead.
+fn indeterminate_reply(command: &Command) -> ClientReply {
+    if command.op.is_write() { ClientReply::Unknown } else { ClientReply::Refused { hint: None } }
 }

@@ -1,4 +1,4 @@
-//! Shards of the key space, the line of nodes that may hold each, and claims to hold them.
+//! The shards of the key space, the succession order of nodes for each, and claims to hold them.
 
 use crate::kv::Key;
 use crate::systems::Deployment;
@@ -7,36 +7,35 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The deployment as dual-primary sees it.
+/// The assignment of shards to sites and nodes.
 #[derive(Debug)]
-pub(crate) struct Layout {
-    /// Nodes of the sites that may hold shards, by site: the homes first, then the standbys.
+pub(crate) struct ShardLayout {
+    /// The nodes of each site that may hold shards, with home sites before standbys.
     holders: Vec<Vec<HostId>>,
-    /// How many of them are homes.
+    /// The number of home sites.
     homes: usize,
     /// The site of every node, witnesses included.
     sites: BTreeMap<HostId, usize>,
-    /// Interval of heartbeats.
     pub heartbeat: Duration,
-    /// Silence after which a node is presumed dead.
+    /// The time without contact after which a node is presumed to have crashed.
     pub takeover_after: Duration,
 }
 
-impl Layout {
-    /// The layout of a deployment.
+impl ShardLayout {
+    /// Creates the layout for `deployment`.
     ///
     /// # Panics
-    /// If no site is a home.
-    pub(crate) fn new(deployment: &Deployment) -> Layout {
+    /// Panics if there is no home site.
+    pub(crate) fn new(deployment: &Deployment) -> ShardLayout {
         let sites = deployment.sites.iter().enumerate();
-        let of = |standby| {
+        let site_nodes = |standby| {
             let holders = deployment.sites.iter().filter(move |site| !site.witness && site.standby == standby);
             holders.map(|site| site.nodes.clone()).filter(|nodes| !nodes.is_empty())
         };
-        let homes = of(false).count();
-        assert!(homes > 0, "at least one site must be a home: neither witness nor standby, and with nodes");
-        Layout {
-            holders: of(false).chain(of(true)).collect(),
+        let homes = site_nodes(false).count();
+        assert!(homes > 0, "expected at least one site that has nodes and is neither a witness nor a standby");
+        ShardLayout {
+            holders: site_nodes(false).chain(site_nodes(true)).collect(),
             homes,
             sites: sites.flat_map(|(index, site)| site.nodes.iter().map(move |node| (*node, index))).collect(),
             heartbeat: deployment.heartbeat,
@@ -44,45 +43,44 @@ impl Layout {
         }
     }
 
-    /// All shards: one per home site.
+    /// Returns all shards. There is one per home site.
     pub(crate) fn shards(&self) -> impl Iterator<Item = u16> + use<> {
         0..self.homes as u16
     }
 
-    /// The shard of a key.
-    pub(crate) fn shard(&self, key: Key) -> u16 {
+    pub(crate) fn shard_of(&self, key: Key) -> u16 {
         (key.0 as usize % self.homes) as u16
     }
 
-    /// The nodes that may hold a shard, the most preferred first: its home's nodes, then those of the next site around the
-    /// ring, and so on. Nodes of a witness site are left out.
-    pub(crate) fn line(&self, shard: u16) -> impl Iterator<Item = HostId> + '_ {
+    /// Returns the nodes that may hold `shard_of`, in order of preference: those of its home site, and then those of
+    /// each following site, wrapping around. Witness nodes are excluded.
+    pub(crate) fn succession_order(&self, shard: u16) -> impl Iterator<Item = HostId> + '_ {
         let count = self.holders.len();
-        (0..count).flat_map(move |turn| self.holders[(usize::from(shard) + turn) % count].iter().copied())
+        (0..count).flat_map(move |offset| self.holders[(usize::from(shard) + offset) % count].iter().copied())
     }
 
-    /// Whether a node is in no shard's line: it belongs to a witness site.
+    /// Returns `true` if `node` belongs to a witness site.
     pub(crate) fn is_witness(&self, node: HostId) -> bool {
         !self.holders.iter().flatten().any(|holder| *holder == node)
     }
 
-    /// Every other node.
+    /// Returns all nodes except `node`.
     pub(crate) fn peers(&self, node: HostId) -> impl Iterator<Item = HostId> + '_ {
         self.sites.keys().copied().filter(move |peer| *peer != node)
     }
 
-    /// Whether two nodes share a site, and hence replicate synchronously.
+    /// Returns `true` if two nodes are in the same site, and therefore replicate synchronously.
     pub(crate) fn are_neighbours(&self, a: HostId, b: HostId) -> bool {
         self.sites.get(&a) == self.sites.get(&b)
     }
 }
 
-/// The holder of a shard since a given take-over. The greater claim wins.
+/// A claim that a node holds a shard in a given term. The greater claim wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Claim {
-    /// How often the shard has changed hands.
+    /// The number of times that the shard has changed holder.
     pub term: u64,
-    /// The node that serves it.
+    /// The node that serves the shard.
     pub holder: HostId,
 }
 
@@ -91,41 +89,41 @@ mod tests {
     use super::*;
     use crate::systems::SiteNodes;
 
-    fn layout(standby: &str) -> Layout {
+    fn layout(standby: &str) -> ShardLayout {
         let site = |name: &str, nodes: &[u16], witness| SiteNodes {
             name: name.to_owned(),
             nodes: nodes.iter().map(|node| HostId(*node)).collect(),
             witness,
             standby: name == standby,
         };
-        Layout::new(&Deployment {
+        ShardLayout::new(&Deployment {
             sites: vec![site("east", &[1, 2], false), site("witness", &[5], true), site("west", &[3, 4], false)],
             heartbeat: Duration::from_millis(1),
             election: (Duration::from_millis(1), Duration::from_millis(1)),
             takeover_after: Duration::from_millis(1),
             snapshot_entries: None,
-            kept_entries: None,
+            retained_entries: None,
             disk_bytes: None,
         })
     }
 
     #[test]
-    fn a_line_starts_at_home_goes_around_the_ring_and_leaves_witnesses_out() {
+    fn succession_order_starts_at_home_and_skips_witnesses() {
         let layout = || layout("");
-        let line = |shard| layout().line(shard).map(|node| node.0).collect::<Vec<_>>();
+        let line = |shard| layout().succession_order(shard).map(|node| node.0).collect::<Vec<_>>();
         assert_eq!(line(0), [1, 2, 3, 4]);
         assert_eq!(line(1), [3, 4, 1, 2]);
-        assert_eq!(layout().shard(Key(7)), 1);
+        assert_eq!(layout().shard_of(Key(7)), 1);
         assert!(layout().are_neighbours(HostId(3), HostId(4)) && !layout().are_neighbours(HostId(5), HostId(4)));
         assert_eq!(layout().peers(HostId(5)).count(), 4);
         assert!(layout().is_witness(HostId(5)) && !layout().is_witness(HostId(4)));
     }
 
     #[test]
-    fn a_standby_has_no_keys_and_takes_over() {
+    fn standby_has_no_shard_but_can_take_over() {
         let layout = layout("east");
         assert_eq!(layout.shards().count(), 1);
-        assert_eq!(layout.line(0).map(|node| node.0).collect::<Vec<_>>(), [3, 4, 1, 2]);
+        assert_eq!(layout.succession_order(0).map(|node| node.0).collect::<Vec<_>>(), [3, 4, 1, 2]);
         assert!(!layout.is_witness(HostId(1)));
     }
 }

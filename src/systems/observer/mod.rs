@@ -1,190 +1,197 @@
-//! Records what Raft does to a node's storage, for wrappers around the storage of any application. The checks of Raft's
-//! invariants read these events.
+//! Records the storage operations of a Raft node as trace events, which the Raft invariant checks consume.
 //!
-//! Each series of openraft has traits and types of its own, and so wrappers of its own, which translate: for 0.9 `systems/raft/observe.rs`,
-//! for 0.10 the crate `schism-openraft`. What they report is the same, and is written here.
+//! Each openraft release series has its own traits and needs its own wrappers: 0.9 is handled in `systems::raft`, and
+//! 0.10 in the `schism-openraft` crate. Both report to the observer defined here.
 
-mod contract;
+mod storage_contract;
 
 use crate::host::{Host, lock};
-use crate::kv::Tag;
-use crate::trace::{HostId, HostSet, LogPosition, Role, Scope, What};
-use contract::Contract;
+use crate::kv::RequestId;
+use crate::trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
+use storage_contract::ContractChecker;
 
-pub use contract::Members;
+pub use storage_contract::MembershipId;
 
-/// The host of a Raft node, whose id is that of its host: 1 for `n1`.
+/// Converts a Raft node ID to a host ID. Node 1 is `n1`.
 pub fn host_id(node: u64) -> HostId {
     HostId(node as u16)
 }
 
-/// The Raft node of a host.
+/// Converts a host ID to a Raft node ID.
 pub fn node_id(host: HostId) -> u64 {
     u64::from(host.0)
 }
 
-/// For whom a node has voted.
+/// A node's vote, independent of the openraft version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Vote {
-    /// In which term.
+pub struct ObservedVote {
+    /// The term of the vote.
     pub term: u64,
-    /// For whom.
+    /// The node that was voted for.
     pub candidate: HostId,
-    /// Whether a quorum has voted for it, too: it leads.
+    /// Whether a quorum has granted the vote, making the candidate the leader.
     pub committed: bool,
 }
 
-/// Records the events of one process.
+/// Records the storage events of one Raft process.
 #[derive(Clone)]
-pub struct Observer {
+pub struct StorageObserver {
     host: Host,
     role: Arc<Mutex<Option<(Role, u64)>>>,
-    contract: Contract,
+    contract: ContractChecker,
 }
 
-impl Observer {
-    /// The observer of a node's log or of its state machine.
-    pub fn new(host: Host) -> Observer {
-        Observer { contract: Contract::of(&host), host, role: Arc::default() }
+impl StorageObserver {
+    /// Creates an observer for the log or state machine of the node on `host`.
+    pub fn new(host: Host) -> StorageObserver {
+        StorageObserver { contract: ContractChecker::new(&host), host, role: Arc::default() }
     }
 
-    /// Another process of the node begins, with what is on the disk.
-    pub fn starts(self) -> Observer {
-        self.contract.told().starts();
+    /// Marks the start of a new process of the node, which recovers from disk.
+    pub fn with_new_incarnation(self) -> StorageObserver {
+        self.contract.expected().record_restart();
         self
     }
 
-    /// A vote is durable.
-    pub fn saved_vote(&self, vote: Vote) {
-        self.contract.told().voted(vote);
-        let Vote { term, candidate, committed } = vote;
-        self.host.record(What::Vote { term, candidate, committed });
+    /// Records that a vote is durable.
+    pub fn on_vote_saved(&self, vote: ObservedVote) {
+        self.contract.expected().record_vote(vote);
+        let ObservedVote { term, candidate, committed } = vote;
+        self.host.record(EventKind::Vote { term, candidate, committed });
         self.record_role(vote);
     }
 
-    /// The storage returned this vote.
-    pub fn read_vote(&self, vote: Option<Vote>) {
-        self.contract.judge(|told| told.read_vote(vote));
+    /// Checks a vote that the storage returned.
+    pub fn on_vote_read(&self, vote: Option<ObservedVote>) {
+        self.contract.check(|expected| expected.check_vote(vote));
     }
 
-    /// A process begins with this vote. If it says that the node leads, it resumes leading without an election.
-    pub fn resumes(&self, vote: Vote) {
+    /// Records the vote with which a process starts. If it is a committed vote for this node, the node resumes as
+    /// leader without an election.
+    pub fn on_vote_restored(&self, vote: ObservedVote) {
         if lock(&self.role).is_none() {
             self.record_role(vote);
         }
     }
 
-    /// Records a change of leadership. A node is leader exactly while its saved vote is for itself and committed.
-    fn record_role(&self, vote: Vote) {
+    /// Records a role change. A node is the leader exactly while its saved vote is committed and for itself.
+    fn record_role(&self, vote: ObservedVote) {
         let role = match (vote.candidate == self.host.id(), vote.committed) {
-            (true, true) => Role::Primary,
+            (true, true) => Role::Leader,
             (true, false) => Role::Candidate,
-            (false, _) => Role::Backup,
+            (false, _) => Role::Follower,
         };
         if lock(&self.role).replace((role, vote.term)) != Some((role, vote.term)) {
-            self.host.record_role(role, Scope::All, vote.term);
+            self.host.record_role(role, KeyScope::All, vote.term);
         }
     }
 
-    /// The storage said how far its log goes.
-    pub fn found_log(&self, last: Option<LogPosition>) {
-        self.host.record(What::FoundLog { last });
+    /// Records the last log position that the storage reported at startup.
+    pub fn on_log_loaded(&self, last: Option<LogPosition>) {
+        self.host.record(EventKind::FoundLog { last });
     }
 
-    /// Waits for entries that are read from the log, and compares them with what was appended.
+    /// Awaits a read of log entries and checks them against the appended entries.
     ///
     /// # Errors
-    /// Those of reading.
-    pub async fn reading<E: Serialize, Failure>(
+    /// Returns the error from `read`.
+    pub async fn observe_read<E: Serialize, Failure>(
         &self,
         position: fn(&E) -> LogPosition,
         read: impl Future<Output = Result<Vec<E>, Failure>>,
     ) -> Result<Vec<E>, Failure> {
-        self.contract.reading(position, read).await
+        self.contract.observe_read(position, read).await
     }
 
-    /// The log is committed up to here.
-    pub fn committed(&self, upto: LogPosition) {
-        self.host.record(What::Commit { upto });
+    /// Records that the log is committed up to `upto`.
+    pub fn on_committed(&self, upto: LogPosition) {
+        self.host.record(EventKind::Commit { upto });
     }
 
-    /// Entries from this index on are about to be written or removed.
-    pub fn changes_from(&self, index: u64) {
-        self.contract.told().changes_from(index);
+    /// Records that the entries from `index` onwards are about to be written or removed.
+    pub fn invalidate_from(&self, index: u64) {
+        self.contract.expected().invalidate_from(index);
     }
 
-    /// The storage has taken an entry, and returns it from now on.
-    pub fn took(&self, at: LogPosition, payload: u64) {
-        self.contract.told().appended(at, payload);
+    /// Records that the storage has accepted an entry, which reads must return from now on. It may not be durable yet.
+    pub fn on_entry_accepted(&self, at: LogPosition, payload: u64) {
+        self.contract.expected().record_append(at, payload);
     }
 
-    /// Whether the entry that the storage took here last has not been removed since.
-    pub fn keeps(&self, at: LogPosition) -> bool {
-        self.contract.told().keeps(at)
+    /// Returns `true` if the entry accepted at `at` has not been removed or replaced.
+    pub fn contains_entry(&self, at: LogPosition) -> bool {
+        self.contract.expected().contains_entry(at)
     }
 
-    /// An entry is durable.
-    pub fn appended(&self, at: LogPosition, payload: u64, command: Option<Tag>) {
-        self.host.record(What::Append { at, payload, command });
+    /// Records that an entry is durable.
+    pub fn on_entry_durable(&self, at: LogPosition, payload: u64, command: Option<RequestId>) {
+        self.host.record(EventKind::Append { at, payload, command });
     }
 
-    /// The entry here brings these members into force: one configuration, or two that are joint, of which the new one comes last.
-    pub fn appended_members(&self, at: LogPosition, configs: &[BTreeSet<u64>], learners: impl Iterator<Item = u64>) {
+    /// Records the membership that the entry at `at` puts into effect. `configs` holds one configuration, or the old
+    /// and new ones during joint consensus.
+    pub fn on_membership_appended(
+        &self,
+        at: LogPosition,
+        configs: &[BTreeSet<u64>],
+        learners: impl Iterator<Item = u64>,
+    ) {
         let set = |nodes: &BTreeSet<u64>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
         let (voters, joint) = match configs {
             [] => (HostSet::EMPTY, HostSet::EMPTY),
             [voters] => (set(voters), HostSet::EMPTY),
             [joint, voters, ..] => (set(voters), set(joint)),
         };
-        self.host.record(What::Members { at, voters, joint, learners: learners.map(host_id).collect() });
+        self.host.record(EventKind::Members { at, voters, joint, learners: learners.map(host_id).collect() });
     }
 
-    /// Entries from this index on are removed.
-    pub fn truncated(&self, from: u64) {
-        self.host.record(What::Truncate { from });
+    /// Records that the entries from index `from` onwards were removed.
+    pub fn on_truncated(&self, from: u64) {
+        self.host.record(EventKind::Truncate { from });
     }
 
-    /// The log is to begin after this entry.
-    pub fn purged(&self, upto: LogPosition) {
-        self.host.record(What::Purge { upto });
-        self.contract.told().purged(upto.index);
+    /// Records that the log is being purged up to and including `upto`.
+    pub fn on_purged(&self, upto: LogPosition) {
+        self.host.record(EventKind::Purge { upto });
+        self.contract.expected().record_purge(upto.index);
     }
 
-    /// A process begins with this state.
-    pub fn restored(&self, upto: Option<LogPosition>) {
-        self.host.record(What::Restored { upto });
+    /// Records the last applied position with which a process starts.
+    pub fn on_state_restored(&self, upto: Option<LogPosition>) {
+        self.host.record(EventKind::Restored { upto });
     }
 
-    /// The storage returned a state up to this entry with these members.
-    pub fn read_members(&self, upto: Option<LogPosition>, members: Option<Members>) {
-        self.contract.judge(|told| told.read_members(upto, members));
+    /// Checks the membership that the storage returned with the state at `upto`.
+    pub fn on_membership_read(&self, upto: Option<LogPosition>, members: Option<MembershipId>) {
+        self.contract.check(|expected| expected.check_membership(upto, members));
     }
 
-    /// The storage returned a snapshot up to this entry with these members.
-    pub fn read_snapshot(&self, upto: Option<LogPosition>, members: Option<Members>) {
-        self.contract.judge(|told| told.read_snapshot(upto, members));
+    /// Checks the membership that the storage returned with the snapshot at `upto`.
+    pub fn on_snapshot_read(&self, upto: Option<LogPosition>, members: Option<MembershipId>) {
+        self.contract.check(|expected| expected.check_snapshot(upto, members));
     }
 
-    /// An entry was applied.
-    pub fn applied(&self, at: LogPosition, payload: u64, command: Option<Tag>) {
-        self.host.record(What::ApplyEntry { at, payload, command });
+    /// Records that an entry was applied.
+    pub fn on_entry_applied(&self, at: LogPosition, payload: u64, command: Option<RequestId>) {
+        self.host.record(EventKind::ApplyEntry { at, payload, command });
     }
 
-    /// Members were applied, or came with a snapshot.
-    pub fn applied_members(&self, members: Members) {
-        self.contract.told().applied(members);
+    /// Records that a membership was applied or installed from a snapshot.
+    pub fn on_membership_applied(&self, members: MembershipId) {
+        self.contract.expected().record_membership(members);
     }
 
-    /// A snapshot was built. The hash of its data, if snapshots at one position are equal on every node.
-    pub fn built(&self, upto: Option<LogPosition>, payload: Option<u64>) {
-        self.host.record(What::SnapshotBuilt { upto, payload });
+    /// Records that a snapshot was built. Pass its hash as `payload` only if snapshots at the same position are
+    /// identical on all nodes.
+    pub fn on_snapshot_built(&self, upto: Option<LogPosition>, payload: Option<u64>) {
+        self.host.record(EventKind::SnapshotBuilt { upto, payload });
     }
 
-    /// A snapshot has replaced the state.
-    pub fn installed(&self, upto: Option<LogPosition>, payload: u64) {
-        self.host.record(What::SnapshotInstalled { upto, payload });
+    /// Records that a snapshot replaced the state.
+    pub fn on_snapshot_installed(&self, upto: Option<LogPosition>, payload: u64) {
+        self.host.record(EventKind::SnapshotInstalled { upto, payload });
     }
 }

@@ -1,112 +1,124 @@
-//! One primary executes commands, backups copy what they changed. Three policies, one idea apart:
+//! Primary-backup replication: one primary executes commands, and the backups copy the resulting changes. There are
+//! three policies:
 //!
-//! * [`Policy::Asynchronous`]: the primary acknowledges what is on its own disk and ships it afterwards. When it falls
-//!   silent, the next node takes over with the state that it has. Writes that were acknowledged and not shipped are
-//!   lost, and a primary that was merely cut off goes on acknowledging.
-//! * [`Policy::Synchronous`]: the primary acknowledges what is on every node's disk, and there is no takeover. Nothing
-//!   is lost, and a single node that is away stops everything.
-//! * [`Policy::Lease`]: the primary acknowledges what is on the disks of a majority, while it holds a lease from a
-//!   majority. Each grantor has promised to obey no other node until the lease is over *by the grantor's clock*; the
-//!   primary counts *by its own clock*, from before it asked. Before it takes over, a node collects the newest state
-//!   of a majority. Nothing is lost and no read is stale, as long as all clocks run at one rate. (Gray and Cheriton,
-//!   "Leases", 1989; recovery as in Viewstamped Replication revisited, section 4.2.) Writes are fenced by epochs
-//!   whatever the clocks do. But with a slow clock the lease's holder answers reads after it has been replaced.
+//! * [`ReplicationPolicy::Asynchronous`]: the primary acknowledges a write once it is on its own disk, and replicates
+//!   it afterwards. If the primary stops responding, the next node takes over with its current state. Acknowledged
+//!   writes that were not yet replicated are lost, and a partitioned primary continues to acknowledge writes.
+//! * [`ReplicationPolicy::Synchronous`]: the primary acknowledges a write once it is on every node's disk, and there is
+//!   no failover. No writes are lost, but one unavailable node blocks the system.
+//! * [`ReplicationPolicy::Lease`]: the primary acknowledges a write once it is on a majority of disks, and only while
+//!   it holds a lease from a majority. Each grantor rejects other primaries until the lease expires *on the grantor's
+//!   clock*. The primary measures the lease *on its own clock*, starting before it sent the request. Before taking
+//!   over, a node collects the newest state from a majority. No writes are lost and no reads are stale as long as all
+//!   clocks run at the same rate (Gray and Cheriton, "Leases", 1989; recovery follows "Viewstamped Replication
+//!   Revisited", section 4.2). Epochs fence writes regardless of clocks, but a deposed primary with a slow clock serves
+//!   stale reads.
 //!
-//! A node vouches only for what is on its disk, and after a restart begins a new epoch before it serves. A node that
-//! restarts does not know which lease it had granted, so it grants none for as long as one may last.
+//! A node acknowledges only what is on its disk, and starts a new epoch after a restart before it serves. A restarted
+//! node does not remember its grants, so it grants no lease for one lease duration.
 //!
-//! * [`replica`]: values, sessions, progress. * `wire`: messages. * `node`: one process. * [`tenure`]: what a primary
-//!   knows.
-//! * `shipping`: keeping backups up to date. * `backup`: obeying. * `takeover`: becoming primary.
-//! * `service`: serving clients. * [`rules`]: the decisions on which all of it rests, one of which another crate may break.
+//! * [`replica`]: values, sessions and progress.
+//! * `messages`: the messages between nodes.
+//! * `node`: the state of a process.
+//! * [`primary_state`]: the state of a primary.
+//! * `replication`: keeps backups up to date.
+//! * `backup`: handles requests from the primary.
+//! * `takeover`: makes a node the primary.
+//! * `service`: handles client requests.
+//! * [`rules`]: the safety rules, which other crates can override to inject bugs.
 
 mod backup;
 mod node;
+pub mod primary_state;
 pub mod replica;
+mod replication;
 pub mod rules;
 mod service;
-mod shipping;
 mod takeover;
-pub mod tenure;
 mod wire;
 
 #[cfg(test)]
 mod tests;
 
-use super::storage::states::States;
-use super::{Capabilities, Cluster, Deployment, Process};
+use super::storage::node_states::NodeStates;
+use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use crate::host::Host;
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
-use node::Node;
+use node::PrimaryBackupNode;
 use replica::Replica;
-use rules::{Rules, Sound};
+use rules::{CorrectRules, PrimaryBackupRules};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The value of a disk's row `format`.
+/// The value of the `format` row on disk.
 const FORMAT: &str = "schism primary-backup storage 1";
 
-/// When a primary acknowledges, and which node takes over.
+/// The acknowledgement and failover policy of a primary-backup cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Policy {
-    /// At once; the next in line takes over from a silent primary.
+pub enum ReplicationPolicy {
+    /// Acknowledge immediately. The next node takes over from an unresponsive primary.
     Asynchronous,
-    /// When every backup has it; there is no takeover.
+    /// Acknowledge once every backup has the write. There is no failover.
     Synchronous,
-    /// When a majority has it; a node that gets a lease from a majority takes over.
+    /// Acknowledge once a majority has the write. A node takes over by obtaining a lease from a majority.
     Lease,
 }
 
 /// The settings that all nodes share.
-struct Setup {
+struct ClusterConfig {
     nodes: Vec<HostId>,
-    policy: Policy,
-    rules: Box<dyn Rules>,
+    policy: ReplicationPolicy,
+    rules: Box<dyn PrimaryBackupRules>,
     heartbeat: Duration,
-    /// Silence after which a primary is given up; also the length of a lease.
-    patience: Duration,
+    /// The time without contact after which a primary is presumed to have failed. Also the lease duration.
+    takeover_timeout: Duration,
 }
 
 /// A cluster of a primary and its backups.
 pub struct PrimaryBackupCluster {
-    setup: Rc<Setup>,
-    states: States<Replica>,
+    config: Rc<ClusterConfig>,
+    states: NodeStates<Replica>,
 }
 
 impl PrimaryBackupCluster {
-    /// A fresh cluster; its first node is the first primary.
-    pub fn new(deployment: &Deployment, policy: Policy) -> PrimaryBackupCluster {
-        PrimaryBackupCluster::with_rules(deployment, policy, Sound)
+    /// Creates a cluster whose first node is the initial primary.
+    pub fn new(deployment: &Deployment, policy: ReplicationPolicy) -> PrimaryBackupCluster {
+        PrimaryBackupCluster::with_rules(deployment, policy, CorrectRules)
     }
 
-    /// The same with other rules, such as a broken one.
-    pub fn with_rules(deployment: &Deployment, policy: Policy, rules: impl Rules + 'static) -> PrimaryBackupCluster {
+    /// Creates a cluster with custom `rules`, for example to inject a bug.
+    pub fn with_rules(
+        deployment: &Deployment,
+        policy: ReplicationPolicy,
+        rules: impl PrimaryBackupRules + 'static,
+    ) -> PrimaryBackupCluster {
         let nodes: Vec<HostId> = deployment.nodes().collect();
-        let states = States::new(&nodes);
-        let (heartbeat, patience) = (deployment.heartbeat, deployment.takeover_after);
-        let setup = Setup { nodes, policy, rules: Box::new(rules), heartbeat, patience };
-        PrimaryBackupCluster { setup: Rc::new(setup), states }
+        let states = NodeStates::new(&nodes);
+        let (heartbeat, takeover_timeout) = (deployment.heartbeat, deployment.takeover_after);
+        let config = ClusterConfig { nodes, policy, rules: Box::new(rules), heartbeat, takeover_timeout };
+        PrimaryBackupCluster { config: Rc::new(config), states }
     }
 }
 
 impl Cluster for PrimaryBackupCluster {
-    fn process(&self, host: Host) -> Process {
-        let setup = self.setup.clone();
-        self.states
-            .process(host, FORMAT, move |host, database, replica| Node::new(host, setup.clone(), database, replica))
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let config = self.config.clone();
+        self.states.process(host, FORMAT, move |host, database, replica| {
+            PrimaryBackupNode::new(host, config.clone(), database, replica)
+        })
     }
 
-    fn state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.states.values(node))
     }
 
-    fn needs_majority_only(&self) -> bool {
-        self.setup.policy == Policy::Lease
+    fn is_available_with_majority(&self) -> bool {
+        self.config.policy == ReplicationPolicy::Lease
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { members: false, ..Capabilities::ALL }
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities { members: false, ..SystemCapabilities::ALL }
     }
 }

@@ -1,105 +1,116 @@
-//! One process: its state, its messages, and its end when the disk fails.
+//! A primary-backup node: its state, message dispatch and handling of disk failures.
 
+use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica};
-use super::tenure::Tenure;
-use super::wire::Message;
-use super::{Policy, Setup};
+use super::wire::PeerRequest;
+use super::{ClusterConfig, ReplicationPolicy};
 use crate::host::Host;
-use crate::host::transport::Incoming;
-use crate::systems::message::{decode, encode};
+use crate::host::transport::IncomingRequest;
+use crate::systems::codec::{decode, encode};
 use crate::systems::storage::database::Database;
-use crate::systems::storage::process;
-use crate::systems::storage::rows::Change;
-use crate::systems::storage::states::Shared;
+use crate::systems::storage::node_states::SharedNodeState;
+use crate::systems::storage::rows::RowChange;
+use crate::systems::storage::supervisor;
 use crate::systems::storage::write_queue::WriteQueue;
-use crate::trace::{HostId, MessageKind, Role, Scope, What};
+use crate::trace::{EventKind, HostId, KeyScope, MessageKind, Role};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use tokio::sync::Notify;
 
-/// The part of a process's state that is in memory only. Times are by this node's clock.
-pub(super) struct Memory {
-    /// When a primary was last heard from.
-    pub heard_ns: u64,
-    /// The primary that was last heard from.
+/// The state of a node that is lost in a crash. Times are on the node's own clock.
+pub(super) struct VolatileState {
+    /// The time of the last message from a primary.
+    pub last_heard_ns: u64,
+    /// The primary that sent that message.
     pub primary: Option<HostId>,
-    /// When the lease ends that this node granted last.
+    /// The expiry time of the last lease that this node granted.
     pub granted_until_ns: u64,
-    /// The lease recorded last: to whom, and until when.
-    pub recorded: (HostId, u64),
-    /// This node's tenure as primary, if it is one.
-    pub tenure: Option<Tenure>,
-    /// The highest round that this process has heard of.
+    /// The holder and expiry time of the last recorded lease.
+    pub recorded_lease: (HostId, u64),
+    /// The primary's state, if this node is primary.
+    pub primary_state: Option<PrimaryState>,
+    /// The highest round that this process has seen.
     pub highest_round: u64,
-    /// Whether it has recorded that it serves.
-    pub serving: bool,
+    /// Whether the last recorded role is primary.
+    pub is_serving: bool,
 }
 
-impl Memory {
-    /// Another node knows this epoch: the next one of this node's own is above it.
-    pub(crate) fn hear_of(&mut self, epoch: Epoch) {
+impl VolatileState {
+    /// Notes an epoch seen elsewhere, so that this node's next epoch is higher.
+    pub(crate) fn observe_epoch(&mut self, epoch: Epoch) {
         self.highest_round = self.highest_round.max(epoch.round);
     }
 }
 
-/// One process.
-pub(super) struct Node {
+/// One process of a primary-backup node.
+pub(super) struct PrimaryBackupNode {
     pub host: Host,
-    pub setup: Rc<Setup>,
-    pub queue: WriteQueue<Change>,
-    pub replica: Shared<Replica>,
-    pub memory: RefCell<Memory>,
-    /// Notified whenever the state changes that some task may be waiting for.
+    pub setup: Rc<ClusterConfig>,
+    pub queue: WriteQueue<RowChange>,
+    pub replica: SharedNodeState<Replica>,
+    pub volatile: RefCell<VolatileState>,
+    /// Notified on every state change that a task may be waiting for.
     pub changed: Notify,
-    /// Notified whenever there is something to ship.
-    pub pushed: Notify,
+    /// Notified when there are new updates to replicate.
+    pub update_added: Notify,
     has_failed: Cell<bool>,
 }
 
-impl Node {
-    /// A process that starts from what its disk holds.
-    pub(crate) fn new(host: &Host, setup: Rc<Setup>, database: Database, replica: Shared<Replica>) -> Rc<Node> {
+impl PrimaryBackupNode {
+    /// Creates a node from the state recovered from its disk.
+    pub(crate) fn new(
+        host: &Host,
+        setup: Rc<ClusterConfig>,
+        database: Database,
+        replica: SharedNodeState<Replica>,
+    ) -> Rc<PrimaryBackupNode> {
         let now_ns = host.local_ns();
         let is_blank = *replica.borrow() == Replica::default();
-        // After a restart the node no longer knows which lease it had granted.
-        let lease_ns = setup.patience.as_nanos() as u64;
-        let granted_until_ns = if is_blank { 0 } else { setup.rules.free_at_start_ns(now_ns, lease_ns) };
-        if !is_blank && setup.policy == Policy::Lease {
+        // A restarted node does not know which lease it granted before.
+        let lease_ns = setup.takeover_timeout.as_nanos() as u64;
+        let granted_until_ns = if is_blank { 0 } else { setup.rules.first_grant_after_restart_ns(now_ns, lease_ns) };
+        if !is_blank && setup.policy == ReplicationPolicy::Lease {
             let to = HostId::WORLD;
-            host.record(What::Lease { to, term: 0, requested: false, local_ns: now_ns, until_ns: granted_until_ns });
+            host.record(EventKind::Lease {
+                to,
+                term: 0,
+                requested: false,
+                local_ns: now_ns,
+                until_ns: granted_until_ns,
+            });
         }
-        let memory = Memory {
-            heard_ns: now_ns,
+        let volatile = VolatileState {
+            last_heard_ns: now_ns,
             primary: None,
             granted_until_ns,
-            recorded: (HostId::WORLD, 0),
-            tenure: None,
+            recorded_lease: (HostId::WORLD, 0),
+            primary_state: None,
             highest_round: 0,
-            serving: false,
+            is_serving: false,
         };
-        Rc::new(Node {
+        Rc::new(PrimaryBackupNode {
             queue: WriteQueue::new(host.clone(), database, Database::write),
             host: host.clone(),
             setup,
             replica,
-            memory: RefCell::new(memory),
+            volatile: RefCell::new(volatile),
             changed: Notify::new(),
-            pushed: Notify::new(),
+            update_added: Notify::new(),
             has_failed: Cell::new(false),
         })
     }
 
-    /// This node.
+    /// Returns the ID of this node.
     pub(crate) fn id(&self) -> HostId {
         self.host.id()
     }
 
-    /// The other nodes.
+    /// Returns the other nodes.
     pub(crate) fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
         self.setup.nodes.iter().copied().filter(|node| *node != self.id())
     }
 
-    /// Waits until everything so far is durable; `None` if the disk has failed, and then the process ends.
+    /// Waits until all changes so far are durable. Returns `None` if the disk has failed, which ends the process.
     pub(crate) async fn flushed(&self) -> Option<()> {
         let flushed = self.queue.flushed().await;
         if flushed.is_err() {
@@ -109,51 +120,51 @@ impl Node {
         flushed.ok()
     }
 
-    /// Whether the disk has failed.
+    /// Returns `true` if the disk has failed.
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.get()
     }
 
-    /// Whether this node may act as primary, and in which round.
-    pub(crate) fn serves(&self) -> Option<u64> {
-        let memory = self.memory.borrow();
-        let tenure = memory.tenure.as_ref()?;
-        let is_leased =
-            self.setup.policy != Policy::Lease || self.setup.rules.now_ns(&self.host) < tenure.leased_until_ns();
-        (is_leased && !self.has_failed()).then_some(tenure.epoch.round)
+    /// Returns the current round if this node may act as primary.
+    pub(crate) fn serving_round(&self) -> Option<u64> {
+        let volatile = self.volatile.borrow();
+        let primary_state = volatile.primary_state.as_ref()?;
+        let is_leased = self.setup.policy != ReplicationPolicy::Lease
+            || self.setup.rules.now_ns(&self.host) < primary_state.leased_until_ns();
+        (is_leased && !self.has_failed()).then_some(primary_state.epoch.round)
     }
 
-    /// Records whether this node serves, if that has changed.
+    /// Records the node's role if it has changed.
     pub(crate) fn record_role(&self) {
-        let round = self.serves();
-        if std::mem::replace(&mut self.memory.borrow_mut().serving, round.is_some()) != round.is_some() {
-            let role = if round.is_some() { Role::Primary } else { Role::Backup };
+        let round = self.serving_round();
+        if std::mem::replace(&mut self.volatile.borrow_mut().is_serving, round.is_some()) != round.is_some() {
+            let role = if round.is_some() { Role::Leader } else { Role::Follower };
             let term = round.unwrap_or_else(|| self.promised().round);
-            self.host.record_role(role, Scope::All, term);
+            self.host.record_role(role, KeyScope::All, term);
             self.changed.notify_waiters();
         }
     }
 
-    /// Stops being primary.
+    /// Gives up the primary role.
     pub(crate) fn step_down(&self) {
-        self.memory.borrow_mut().tenure = None;
+        self.volatile.borrow_mut().primary_state = None;
         self.record_role();
         self.changed.notify_waiters();
-        self.pushed.notify_waiters();
+        self.update_added.notify_waiters();
     }
 }
 
-impl process::Node for Node {
-    fn begin(self: &Rc<Self>) {
-        self.host.spawn(self.clone().watch());
+impl supervisor::SupervisedNode for PrimaryBackupNode {
+    fn spawn_tasks(self: &Rc<Self>) {
+        self.host.spawn(self.clone().failover_loop());
     }
 
-    async fn answer(self: Rc<Self>, incoming: Incoming) -> Option<Vec<u8>> {
+    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
         if incoming.kind == MessageKind::Request {
             return Some(encode(&self.serve(decode(&incoming.payload)?).await));
         }
-        let message: Message = decode(&incoming.payload)?;
-        Some(encode(&self.obey(incoming.from, message).await?))
+        let message: PeerRequest = decode(&incoming.payload)?;
+        Some(encode(&self.handle_message(incoming.from, message).await?))
     }
 
     async fn failed(&self) {

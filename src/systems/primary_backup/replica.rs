@@ -1,23 +1,24 @@
-//! The state of one node: values, sessions, and its position in the history of an epoch.
+//! The replicated state of a node: values, sessions and its position in the update history.
 //!
-//! The primary executes commands; what is replicated are the changes that they made.
+//! The primary executes commands and replicates their effects.
 
-use crate::kv::store::Session;
-use crate::kv::{Command, Key, Op, Response, Tag, Value};
-use crate::systems::storage::database::OpenError;
-use crate::systems::storage::rows::{Change, Encoded};
-use crate::systems::storage::states::State;
+use crate::kv::store::ClientSession;
+use crate::kv::{Command, Key, Op, RequestId, Response, Value};
+use crate::systems::storage::database::DatabaseOpenError;
+use crate::systems::storage::node_states::RowBackedState;
+use crate::systems::storage::rows::{EncodedValue, RowChange};
 use crate::trace::HostId;
 use crate::trace::encoding::hash;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A tenure as primary. No two nodes share one, and a node never resumes one that it had before a restart.
+/// A period during which one node is primary. No two nodes share an epoch, and a node never resumes one after a
+/// restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch {
-    /// Higher than any that its primary had heard of.
+    /// A number higher than any round that the primary had seen.
     pub round: u64,
-    /// The primary.
+    /// The primary of the epoch.
     pub node: HostId,
 }
 
@@ -26,111 +27,111 @@ impl Epoch {
     pub const NONE: Epoch = Epoch { round: 0, node: HostId::WORLD };
 }
 
-/// A position in a history. An epoch has only one primary, so equal positions hold equal updates.
+/// A position in the update history. An epoch has only one primary, so equal positions hold equal updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Position {
+pub struct UpdatePosition {
     /// The epoch in which the update was made.
     pub epoch: Epoch,
-    /// How many updates there are up to here.
+    /// The number of updates up to and including this one.
     pub index: u64,
 }
 
-/// What one command changed.
+/// The effect of one command, which the primary replicates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update {
-    /// Its place.
-    pub position: Position,
-    /// The command.
-    pub tag: Tag,
-    /// The key it was about.
+    /// The position of the update in the history.
+    pub position: UpdatePosition,
+    /// The ID of the command.
+    pub request_id: RequestId,
+    /// The key that the command accessed.
     pub key: Key,
-    /// The key's value from here on (`Some(None)`: none); `None`: unchanged.
+    /// The new value of the key: `Some(None)` for a deletion, or `None` if the key is unchanged.
     pub write: Option<Option<Value>>,
-    /// What the command returned.
+    /// The response to the command.
     pub outcome: Response,
-    /// The primary's time of day. Nothing depends on it.
-    pub stamp: u64,
+    /// The primary's wall-clock time. Correct rules do not depend on it.
+    pub timestamp: u64,
 }
 
-/// A key's last write.
+/// The last write to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
-    /// The value; `None` once removed.
+pub struct KeyRecord {
+    /// The value, or `None` if the key was deleted.
     pub value: Option<Value>,
-    /// When it was written, by its primary's time of day.
-    pub stamp: u64,
-    /// The command that wrote it.
-    pub tag: Tag,
+    /// The primary's wall-clock time of the write.
+    pub timestamp: u64,
+    /// The ID of the command that performed the write.
+    pub request_id: RequestId,
 }
 
-/// A session's last command.
+/// The last command of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Last {
-    /// Its number and outcome.
-    pub session: Session,
-    /// The key it was about.
+pub(crate) struct SessionRecord {
+    /// The sequence number and response of the command.
+    pub session: ClientSession,
+    /// The key that the command accessed.
     pub key: Key,
 }
 
-/// How far a node is.
+/// The replication progress of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
-    /// The highest epoch that this node has accepted: it obeys no lower one.
+pub struct ReplicaProgress {
+    /// The highest epoch that this node has accepted. It rejects all lower ones.
     pub promised: Epoch,
-    /// The last epoch in whose history this node has caught up with the primary's start.
-    pub joined: Epoch,
-    /// Its last update.
-    pub position: Position,
+    /// The last epoch for which this node has all updates that the primary started with.
+    pub synced_epoch: Epoch,
+    /// The position of the last update.
+    pub position: UpdatePosition,
 }
 
-/// A node's state.
+/// The durable state of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
-    /// How far it is.
-    pub progress: Progress,
-    records: BTreeMap<Key, Record>,
-    sessions: BTreeMap<u64, Last>,
+    /// The replication progress.
+    pub progress: ReplicaProgress,
+    records: BTreeMap<Key, KeyRecord>,
+    sessions: BTreeMap<u64, SessionRecord>,
 }
 
-/// What executing a command on the primary comes to.
-pub enum Executed {
-    /// It takes effect now.
+/// The result of executing a command on the primary.
+pub enum ExecutionResult {
+    /// The command is new and produces this update.
     Fresh(Update),
-    /// A retry of its session's last command.
-    Repeated(Response),
-    /// Older than its session's last command.
+    /// The command is a retry of its session's last command, with this cached response.
+    Duplicate(Response),
+    /// The command is older than its session's last command.
     Stale,
 }
 
-/// The name of a row on the disk.
+/// The key of a row on the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Row {
-    /// [`Progress`].
+pub enum RowKey {
+    /// The row that holds the [`Progress`].
     Progress,
-    /// A [`Record`].
+    /// The row that holds a key's [`KeyRecord`].
     Key(Key),
-    /// A `Last`.
+    /// The row that holds a session's last command.
     Session(u64),
 }
 
 impl Default for Replica {
     fn default() -> Replica {
-        let position = Position { epoch: Epoch::NONE, index: 0 };
-        let progress = Progress { promised: Epoch::NONE, joined: Epoch::NONE, position };
+        let position = UpdatePosition { epoch: Epoch::NONE, index: 0 };
+        let progress = ReplicaProgress { promised: Epoch::NONE, synced_epoch: Epoch::NONE, position };
         Replica { progress, records: BTreeMap::new(), sessions: BTreeMap::new() }
     }
 }
 
-impl State for Replica {
-    type Row = Row;
+impl RowBackedState for Replica {
+    type Row = RowKey;
 
-    fn load(rows: &[(Row, Encoded)]) -> Result<Replica, OpenError> {
+    fn load(rows: &[(RowKey, EncodedValue)]) -> Result<Replica, DatabaseOpenError> {
         let mut replica = Replica::default();
         for (row, encoded) in rows {
             match row {
-                Row::Progress => replica.progress = encoded.open("progress")?,
-                Row::Key(key) => drop(replica.records.insert(*key, encoded.open("key")?)),
-                Row::Session(session) => drop(replica.sessions.insert(*session, encoded.open("session")?)),
+                RowKey::Progress => replica.progress = encoded.decode("progress")?,
+                RowKey::Key(key) => drop(replica.records.insert(*key, encoded.decode("key")?)),
+                RowKey::Session(session) => drop(replica.sessions.insert(*session, encoded.decode("session")?)),
             }
         }
         Ok(replica)
@@ -142,30 +143,32 @@ impl State for Replica {
 }
 
 impl Replica {
-    /// The rows that make a disk hold exactly this.
-    pub fn rows(&self) -> Vec<Change> {
-        let records = self.records.iter().map(|(key, record)| Change::set(&Row::Key(*key), record));
-        let sessions = self.sessions.iter().map(|(id, session)| Change::set(&Row::Session(*id), session));
-        let progress = Change::set(&Row::Progress, &self.progress);
-        [Change::Clear, progress].into_iter().chain(records).chain(sessions).collect()
+    /// Returns the changes that replace a disk's contents with this state.
+    pub fn snapshot_changes(&self) -> Vec<RowChange> {
+        let records = self.records.iter().map(|(key, record)| RowChange::set(&RowKey::Key(*key), record));
+        let sessions = self.sessions.iter().map(|(id, session)| RowChange::set(&RowKey::Session(*id), session));
+        let progress = RowChange::set(&RowKey::Progress, &self.progress);
+        [RowChange::Clear, progress].into_iter().chain(records).chain(sessions).collect()
     }
 
-    /// The value of a key.
+    /// Returns the value of a key.
     pub fn get(&self, key: Key) -> Option<Value> {
         self.records.get(&key).and_then(|record| record.value)
     }
 
-    /// When a key was written last, by its primary's time of day.
-    pub fn stamp(&self, key: Key) -> Option<u64> {
-        self.records.get(&key).map(|record| record.stamp)
+    /// Returns the primary's wall-clock time of the last write to a key.
+    pub fn timestamp(&self, key: Key) -> Option<u64> {
+        self.records.get(&key).map(|record| record.timestamp)
     }
 
-    /// Executes a write command at the next position of `epoch`, without changing the state yet.
-    pub fn execute(&self, command: &Command, epoch: Epoch, stamp: u64) -> Executed {
-        let tag = command.tag;
-        match self.sessions.get(&tag.session) {
-            Some(Last { session, .. }) if session.last == tag.sequence => return Executed::Repeated(session.outcome),
-            Some(Last { session, .. }) if session.last > tag.sequence => return Executed::Stale,
+    /// Evaluates a write command at the next position of `epoch` without changing the state.
+    pub fn execute(&self, command: &Command, epoch: Epoch, timestamp: u64) -> ExecutionResult {
+        let request_id = command.request_id;
+        match self.sessions.get(&request_id.session) {
+            Some(SessionRecord { session, .. }) if session.last == request_id.sequence => {
+                return ExecutionResult::Duplicate(session.outcome);
+            }
+            Some(SessionRecord { session, .. }) if session.last > request_id.sequence => return ExecutionResult::Stale,
             _ => {}
         }
         let key = command.op.key();
@@ -177,41 +180,46 @@ impl Replica {
             Op::Cas { expected, new, .. } if found == expected => (Response::Swapped, Some(Some(new))),
             Op::Cas { .. } => (Response::Mismatch { found }, None),
         };
-        let position = Position { epoch, index: self.progress.position.index + 1 };
-        Executed::Fresh(Update { position, tag, key, write, outcome, stamp })
+        let position = UpdatePosition { epoch, index: self.progress.position.index + 1 };
+        ExecutionResult::Fresh(Update { position, request_id, key, write, outcome, timestamp })
     }
 
-    /// Applies an update that follows this state; returns the changes on the disk.
-    pub fn apply(&mut self, update: &Update) -> Vec<Change> {
+    /// Applies the next update and returns the changes to write to disk.
+    pub fn apply(&mut self, update: &Update) -> Vec<RowChange> {
         self.progress.position = update.position;
-        let session = Session { last: update.tag.sequence, outcome: update.outcome };
-        let last = Last { session, key: update.key };
-        self.sessions.insert(update.tag.session, last);
-        let session = Change::set(&Row::Session(update.tag.session), &last);
+        let session = ClientSession { last: update.request_id.sequence, outcome: update.outcome };
+        let last = SessionRecord { session, key: update.key };
+        self.sessions.insert(update.request_id.session, last);
+        let session = RowChange::set(&RowKey::Session(update.request_id.session), &last);
         let write = self.write(update);
-        [session, self.progress_row()].into_iter().chain(write).collect()
+        [session, self.progress_change()].into_iter().chain(write).collect()
     }
 
-    /// Writes an update's value, whatever its position.
-    pub fn write(&mut self, update: &Update) -> Option<Change> {
-        let record = Record { value: update.write?, stamp: update.stamp, tag: update.tag };
+    /// Writes an update's value, regardless of its position, and returns the change to write to disk.
+    pub fn write(&mut self, update: &Update) -> Option<RowChange> {
+        let record = KeyRecord { value: update.write?, timestamp: update.timestamp, request_id: update.request_id };
         self.records.insert(update.key, record);
-        Some(Change::set(&Row::Key(update.key), &record))
+        Some(RowChange::set(&RowKey::Key(update.key), &record))
     }
 
-    /// Commands whose effects are in this state, as far as it shows: the last of each session and of each key.
-    pub fn commands(&self) -> impl Iterator<Item = (Tag, Key)> + '_ {
-        let tag = |(session, last): (&u64, &Last)| (Tag { session: *session, sequence: last.session.last }, last.key);
-        self.sessions.iter().map(tag).chain(self.records.iter().map(|(key, record)| (record.tag, *key)))
+    /// Returns the commands known to be reflected in this state: the last one of each session and of each key.
+    pub fn commands(&self) -> impl Iterator<Item = (RequestId, Key)> + '_ {
+        let last_of_session = |(session, last): (&u64, &SessionRecord)| {
+            (RequestId { session: *session, sequence: last.session.last }, last.key)
+        };
+        self.sessions
+            .iter()
+            .map(last_of_session)
+            .chain(self.records.iter().map(|(key, record)| (record.request_id, *key)))
     }
 
-    /// Hash of values and sessions, which are the same on every node that has the same updates.
+    /// Returns a hash of the values and sessions, which is equal on all nodes with the same updates.
     pub fn digest(&self) -> u64 {
         hash(&(&self.records, &self.sessions))
     }
 
-    /// The disk row that holds the progress.
-    pub(crate) fn progress_row(&self) -> Change {
-        Change::set(&Row::Progress, &self.progress)
+    /// Returns the change that writes the progress to disk.
+    pub(crate) fn progress_change(&self) -> RowChange {
+        RowChange::set(&RowKey::Progress, &self.progress)
     }
 }

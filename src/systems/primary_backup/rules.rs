@@ -1,80 +1,84 @@
-//! The decisions on which the policies' promises rest, in one place.
+//! The protocol decisions on which safety depends, collected so that injected bugs can override them.
 
-use super::Policy;
+use super::ReplicationPolicy;
+use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica, Update};
-use super::tenure::Tenure;
 use crate::host::Host;
 use crate::kv::Value;
-use crate::systems::storage::rows::Change;
+use crate::systems::storage::rows::RowChange;
 
-/// The rules by which a node decides. Each default is the correct one.
-pub trait Rules {
-    /// How many updates a primary may count as confirmed: those it may acknowledge and show to readers.
-    fn confirmed(&self, policy: Policy, tenure: &Tenure) -> u64 {
+/// The safety-critical decisions of a node. Every default implementation is the correct one.
+pub trait PrimaryBackupRules {
+    /// Returns the number of updates that the primary may acknowledge and expose to reads.
+    fn confirmed(&self, policy: ReplicationPolicy, primary_state: &PrimaryState) -> u64 {
         match policy {
-            Policy::Asynchronous => tenure.durable,
-            Policy::Synchronous => tenure.held_by_all(),
-            Policy::Lease => tenure.held_by_majority(),
+            ReplicationPolicy::Asynchronous => primary_state.durable,
+            ReplicationPolicy::Synchronous => primary_state.held_by_all(),
+            ReplicationPolicy::Lease => primary_state.held_by_majority(),
         }
     }
 
-    /// The time with which a primary compares the end of its lease.
+    /// Returns the time against which the primary checks its lease.
     fn now_ns(&self, host: &Host) -> u64 {
         host.local_ns()
     }
 
-    /// From when a primary counts a lease that a backup has prolonged: it asked at `sent_ns`, and the answer came at `now_ns`.
+    /// Returns the start of a lease extension that was requested at `sent_ns` and confirmed at `now_ns`.
     fn leased_from_ns(&self, sent_ns: u64, _now_ns: u64) -> u64 {
         sent_ns
     }
 
-    /// When a node may grant the lease to another node, given that a lease of this length lasts until `until_ns`.
-    fn free_from_ns(&self, until_ns: u64, _lease_ns: u64) -> u64 {
+    /// Returns the earliest time at which the lease may go to another node, given the expiry time and duration of the
+    /// current one.
+    fn next_grant_ns(&self, until_ns: u64, _lease_ns: u64) -> u64 {
         until_ns
     }
 
-    /// Until when a process that finds a state on its disk grants no lease: the last one may have granted one.
-    fn free_at_start_ns(&self, now_ns: u64, lease_ns: u64) -> u64 {
+    /// Returns the earliest time at which a restarted node may grant a lease, since it may have granted one before the
+    /// crash.
+    fn first_grant_after_restart_ns(&self, now_ns: u64, lease_ns: u64) -> u64 {
         now_ns + lease_ns
     }
 
-    /// Whether a node that asks for the lease itself needs its own grant, too: it may have given it to another one meanwhile.
+    /// Returns `true` if a candidate needs its own grant too, since it may have given the lease to another node in the
+    /// meantime.
     fn needs_own_grant(&self) -> bool {
         true
     }
 
-    /// Whether a node that has `promised` an epoch takes back its grant when a node gives up on the epoch `released`.
-    fn releases(&self, promised: Epoch, released: Epoch) -> bool {
+    /// Returns `true` if a node that has promised `promised` cancels its grant when the epoch `released` is abandoned.
+    fn should_release(&self, promised: Epoch, released: Epoch) -> bool {
         promised == released
     }
 
-    /// What a reader sees of a key: what it held `before` its first unconfirmed update, if there is one.
-    fn shown(&self, before: Option<Option<Value>>, latest: Option<Value>) -> Option<Value> {
+    /// Returns the value that a read sees: the value `before` the key's first unconfirmed update, if any, or else
+    /// `latest`.
+    fn visible_value(&self, before: Option<Option<Value>>, latest: Option<Value>) -> Option<Value> {
         before.unwrap_or(latest)
     }
 
-    /// Whether a write that arrives again is acknowledged only once it is confirmed, like one that arrives first.
-    fn awaits_repeated(&self) -> bool {
+    /// Returns `true` if a retried write, like a new one, is acknowledged only once it is confirmed.
+    fn waits_for_duplicate(&self) -> bool {
         true
     }
 
-    /// Whether a backup's last update must be of the same epoch as the primary's at its place to count as the same.
+    /// Returns `true` if two updates at the same index must also have the same epoch to match.
     fn compares_epochs(&self) -> bool {
         true
     }
 
-    /// Applies an update that follows the state; returns the changes on the disk.
-    fn apply(&self, replica: &mut Replica, update: &Update) -> Vec<Change> {
+    /// Applies the next update and returns the changes to write to disk.
+    fn apply(&self, replica: &mut Replica, update: &Update) -> Vec<RowChange> {
         replica.apply(update)
     }
 
-    /// Handles an update that a backup already has, because it came late or a second time. The correct rule ignores it.
-    fn apply_late(&self, _replica: &mut Replica, _update: &Update) -> Option<Change> {
+    /// Handles a delayed or duplicated update that the backup already has. The correct rule ignores it.
+    fn apply_late(&self, _replica: &mut Replica, _update: &Update) -> Option<RowChange> {
         None
     }
 }
 
-/// The correct rules: every default.
-pub struct Sound;
+/// The correct rules, which use every default.
+pub struct CorrectRules;
 
-impl Rules for Sound {}
+impl PrimaryBackupRules for CorrectRules {}

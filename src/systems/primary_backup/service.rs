@@ -1,97 +1,100 @@
-//! Serving clients, at the primary only.
+//! Serves client requests on the primary.
 
-use super::node::Node;
-use super::replica::{Epoch, Executed};
+use super::node::PrimaryBackupNode;
+use super::replica::{Epoch, ExecutionResult};
 use crate::kv::{Command, Key, Response};
-use crate::systems::protocol::{Reply, Request};
+use crate::systems::protocol::{ClientReply, ClientRequest};
 use std::rc::Rc;
 
-impl Node {
+impl PrimaryBackupNode {
     /// Serves a client's request.
-    pub(crate) async fn serve(self: &Rc<Self>, request: Request) -> Reply {
+    pub(crate) async fn serve(self: &Rc<Self>, request: ClientRequest) -> ClientReply {
         let command = request.command;
-        let Some(epoch) = self.epoch_served() else {
-            let hint = self.memory.borrow().primary.filter(|primary| *primary != self.id());
-            return Reply::Refused { hint };
+        let Some(epoch) = self.serving_epoch() else {
+            let hint = self.volatile.borrow().primary.filter(|primary| *primary != self.id());
+            return ClientReply::Refused { hint };
         };
         let (key, is_write) = (command.op.key(), command.op.is_write());
         let outcome = if is_write { self.write(&command, epoch).await } else { self.read(key, epoch).await };
         let Some(outcome) = outcome else {
-            // A read that was not answered has no effect, so it can always be refused.
-            return if is_write { Reply::Unknown } else { Reply::Refused { hint: None } };
+            // An incomplete read has no effect, so it is always safe to refuse.
+            return if is_write { ClientReply::Unknown } else { ClientReply::Refused { hint: None } };
         };
-        self.host.record_acknowledge(command.tag, key, epoch.round);
-        Reply::Ok { outcome, acknowledged_by: self.id(), term: epoch.round }
+        self.host.record_acknowledge(command.request_id, key, epoch.round);
+        ClientReply::Ok { outcome, acknowledged_by: self.id(), term: epoch.round }
     }
 
-    /// The epoch in which this node may act as primary now.
-    fn epoch_served(&self) -> Option<Epoch> {
-        self.serves()?;
-        self.memory.borrow().tenure.as_ref().map(|tenure| tenure.epoch)
+    /// Returns the current epoch if this node may act as primary.
+    fn serving_epoch(&self) -> Option<Epoch> {
+        self.serving_round()?;
+        self.volatile.borrow().primary_state.as_ref().map(|primary_state| primary_state.epoch)
     }
 
-    /// Reads the confirmed value from this node's own state; no other node is asked.
+    /// Reads the confirmed value from local state, without contacting other nodes.
     async fn read(&self, key: Key, epoch: Epoch) -> Option<Response> {
-        let start = self.memory.borrow().tenure.as_ref()?.start;
-        self.is_confirmed(epoch, start).await.then(|| {
-            let memory = self.memory.borrow();
-            let before = memory.tenure.as_ref().and_then(|tenure| tenure.before(key, self.confirmed()));
-            Response::Value(self.setup.rules.shown(before, self.replica.borrow().get(key)))
+        let start = self.volatile.borrow().primary_state.as_ref()?.start;
+        self.wait_until_confirmed(epoch, start).await.then(|| {
+            let volatile = self.volatile.borrow();
+            let before = volatile
+                .primary_state
+                .as_ref()
+                .and_then(|primary_state| primary_state.value_before_unconfirmed(key, self.confirmed()));
+            Response::Value(self.setup.rules.visible_value(before, self.replica.borrow().get(key)))
         })
     }
 
-    /// Executes a write and waits until it is confirmed; `None` when its outcome is unknown.
+    /// Executes a write and waits until it is confirmed. Returns `None` if its outcome is unknown.
     async fn write(self: &Rc<Self>, command: &Command, epoch: Epoch) -> Option<Response> {
-        let (outcome, is_repeated) = self.execute(command, epoch)?;
-        let upto = self.replica.borrow().progress.position.index;
-        self.make_durable(epoch, upto);
-        let is_awaited = !is_repeated || self.setup.rules.awaits_repeated();
-        (!is_awaited || self.is_confirmed(epoch, upto).await).then_some(outcome)
+        let (outcome, is_duplicate) = self.execute(command, epoch)?;
+        let up_to = self.replica.borrow().progress.position.index;
+        self.make_durable(epoch, up_to);
+        let is_awaited = !is_duplicate || self.setup.rules.waits_for_duplicate();
+        (!is_awaited || self.wait_until_confirmed(epoch, up_to).await).then_some(outcome)
     }
 
-    /// Changes the state, unless the command is a retry; says whether it is. `None` for a command older than its session's
-    /// last.
+    /// Applies a command unless it is a retry. Returns its response and whether it was a retry, or `None` if it is
+    /// stale.
     fn execute(&self, command: &Command, epoch: Epoch) -> Option<(Response, bool)> {
         let key = command.op.key();
         let mut replica = self.replica.borrow_mut();
         match replica.execute(command, epoch, self.host.wall_ns()) {
-            Executed::Fresh(update) => {
+            ExecutionResult::Fresh(update) => {
                 let before = replica.get(key);
                 let rows = self.setup.rules.apply(&mut replica, &update);
-                rows.into_iter().for_each(|row| self.queue.change(row));
-                self.host.record_apply(command.tag, key);
+                rows.into_iter().for_each(|row| self.queue.push(row));
+                self.host.record_apply(command.request_id, key);
                 self.record_state(&replica);
                 drop(replica);
                 let confirmed = self.confirmed();
-                if let Some(tenure) = &mut self.memory.borrow_mut().tenure {
-                    tenure.push(update, before, confirmed);
+                if let Some(primary_state) = &mut self.volatile.borrow_mut().primary_state {
+                    primary_state.push(update, before, confirmed);
                 }
-                self.pushed.notify_waiters();
+                self.update_added.notify_waiters();
                 Some((update.outcome, false))
             }
-            Executed::Repeated(outcome) => Some((outcome, true)),
-            Executed::Stale => None,
+            ExecutionResult::Duplicate(outcome) => Some((outcome, true)),
+            ExecutionResult::Stale => None,
         }
     }
 
-    /// Waits until the first `upto` updates are as safe as the policy promises; `false` if this node stops serving in
-    /// this epoch first.
-    async fn is_confirmed(&self, epoch: Epoch, upto: u64) -> bool {
+    /// Waits until the first `up_to` updates are confirmed under the policy. Returns `false` if this node stops serving
+    /// in `epoch` first.
+    async fn wait_until_confirmed(&self, epoch: Epoch, up_to: u64) -> bool {
         loop {
             let changed = self.changed.notified();
-            if self.epoch_served() != Some(epoch) {
+            if self.serving_epoch() != Some(epoch) {
                 return false;
             }
-            if self.confirmed() >= upto {
+            if self.confirmed() >= up_to {
                 return true;
             }
             changed.await;
         }
     }
 
-    /// Writes everything up to `upto` to the disk, unless it is there already.
-    fn make_durable(self: &Rc<Self>, epoch: Epoch, upto: u64) {
-        if self.memory.borrow().tenure.as_ref().is_none_or(|tenure| tenure.durable >= upto) {
+    /// Starts flushing the first `up_to` updates, unless they are already durable.
+    fn make_durable(self: &Rc<Self>, epoch: Epoch, up_to: u64) {
+        if self.volatile.borrow().primary_state.as_ref().is_none_or(|primary_state| primary_state.durable >= up_to) {
             return;
         }
         let node = self.clone();
@@ -99,19 +102,21 @@ impl Node {
             if node.flushed().await.is_none() {
                 return;
             }
-            let mut memory = node.memory.borrow_mut();
-            if let Some(tenure) = memory.tenure.as_mut().filter(|tenure| tenure.epoch == epoch) {
-                tenure.durable = tenure.durable.max(upto);
+            let mut volatile = node.volatile.borrow_mut();
+            if let Some(primary_state) =
+                volatile.primary_state.as_mut().filter(|primary_state| primary_state.epoch == epoch)
+            {
+                primary_state.durable = primary_state.durable.max(up_to);
             }
-            drop(memory);
+            drop(volatile);
             node.changed.notify_waiters();
         });
     }
 
-    /// How many updates are as safe as the policy promises.
+    /// Returns the number of updates that are confirmed under the policy.
     fn confirmed(&self) -> u64 {
-        let memory = self.memory.borrow();
-        let Some(tenure) = &memory.tenure else { return 0 };
-        self.setup.rules.confirmed(self.setup.policy, tenure)
+        let volatile = self.volatile.borrow();
+        let Some(primary_state) = &volatile.primary_state else { return 0 };
+        self.setup.rules.confirmed(self.setup.policy, primary_state)
     }
 }

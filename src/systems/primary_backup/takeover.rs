@@ -1,96 +1,97 @@
-//! Becoming primary, according to the policy.
+//! Failover: the way in which a node becomes primary under each policy.
 
-use super::Policy;
-use super::node::Node;
+use super::ReplicationPolicy;
+use super::node::PrimaryBackupNode;
+use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica};
-use super::tenure::Tenure;
-use super::wire::{Message, PeerAnswer};
+use super::wire::{PeerRequest, PeerResponse};
 use crate::rng;
-use crate::systems::message::{decode, encode};
+use crate::systems::codec::{decode, encode};
 use crate::trace::HostId;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-impl Node {
-    /// Checks whether a primary is needed and this node should be it, for as long as the process runs.
-    pub(crate) async fn watch(self: Rc<Self>) {
+impl PrimaryBackupNode {
+    /// Periodically checks whether this node should become primary.
+    pub(crate) async fn failover_loop(self: Rc<Self>) {
         let mut last_ns = self.host.local_ns();
         while !self.has_failed() {
             let now_ns = self.host.local_ns();
             if now_ns - last_ns > 2 * self.setup.heartbeat.as_nanos() as u64 {
-                // This node stood still (paused, swapped out): the silence was its own, not the primary's.
-                self.memory.borrow_mut().heard_ns = now_ns;
+                // This node was paused, so the silence says nothing about the primary.
+                self.volatile.borrow_mut().last_heard_ns = now_ns;
             }
             last_ns = now_ns;
-            // A lease may have run out.
+            // The lease may have expired.
             self.record_role();
-            if self.is_due() {
+            if self.should_take_over() {
                 match self.setup.policy {
-                    Policy::Synchronous | Policy::Asynchronous => self.take_over().await,
-                    Policy::Lease => self.acquire().await,
+                    ReplicationPolicy::Synchronous | ReplicationPolicy::Asynchronous => self.take_over().await,
+                    ReplicationPolicy::Lease => self.acquire_lease().await,
                 }
                 last_ns = self.host.local_ns();
             }
-            self.host.sleep(self.until_next_look()).await;
+            self.host.sleep(self.next_check_delay()).await;
         }
     }
 
-    fn until_next_look(&self) -> Duration {
+    fn next_check_delay(&self) -> Duration {
         let interval = self.setup.heartbeat / 2;
-        match &self.memory.borrow().tenure {
-            Some(tenure) if self.setup.policy == Policy::Lease => {
-                let left_ns = tenure.leased_until_ns().saturating_sub(self.host.local_ns());
-                if left_ns == 0 { interval } else { interval.min(Duration::from_nanos(left_ns)) }
+        match &self.volatile.borrow().primary_state {
+            Some(primary_state) if self.setup.policy == ReplicationPolicy::Lease => {
+                let remaining_ns = primary_state.leased_until_ns().saturating_sub(self.host.local_ns());
+                if remaining_ns == 0 { interval } else { interval.min(Duration::from_nanos(remaining_ns)) }
             }
             _ => interval,
         }
     }
 
-    /// Whether this node should become primary now, as far as it can tell by itself.
-    fn is_due(&self) -> bool {
-        if self.memory.borrow().tenure.is_some() {
+    /// Returns `true` if local information indicates that this node should become primary now.
+    fn should_take_over(&self) -> bool {
+        if self.volatile.borrow().primary_state.is_some() {
             return false;
         }
         let is_first = self.setup.nodes.first() == Some(&self.id());
         let promised = self.promised();
-        let heard_ns = self.memory.borrow().heard_ns;
+        let heard_ns = self.volatile.borrow().last_heard_ns;
         let silent_from_ns = match self.setup.policy {
-            Policy::Synchronous => return is_first,
+            ReplicationPolicy::Synchronous => return is_first,
             _ if promised == Epoch::NONE && is_first => return true,
-            Policy::Asynchronous => heard_ns + self.setup.patience.as_nanos() as u64,
-            Policy::Lease => self.free_from_ns().max(heard_ns),
+            ReplicationPolicy::Asynchronous => heard_ns + self.setup.takeover_timeout.as_nanos() as u64,
+            ReplicationPolicy::Lease => self.next_grant_ns().max(heard_ns),
         };
-        // Nodes take turns in a fixed order, beginning with the last primary itself in case it has restarted.
-        let place = |node| self.setup.nodes.iter().position(|other| *other == node).unwrap_or(0);
+        // Nodes take turns in a fixed order, starting with the last primary in case it has restarted.
+        let index_of = |node| self.setup.nodes.iter().position(|other| *other == node).unwrap_or(0);
         let nodes = self.setup.nodes.len();
-        let turn = (place(self.id()) + nodes - place(promised.node)) % nodes;
-        let wait_ns = turn as u64 * 3 * self.setup.heartbeat.as_nanos() as u64;
+        let rank = (index_of(self.id()) + nodes - index_of(promised.node)) % nodes;
+        let wait_ns = rank as u64 * 3 * self.setup.heartbeat.as_nanos() as u64;
         self.host.local_ns() >= silent_from_ns + wait_ns
     }
 
-    /// The next epoch of this node's own.
+    /// Returns a new epoch for this node.
     fn next_epoch(&self) -> Epoch {
-        let round = self.promised().round.max(self.memory.borrow().highest_round) + 1;
+        let round = self.promised().round.max(self.volatile.borrow().highest_round) + 1;
         Epoch { round, node: self.id() }
     }
 
-    /// Becomes primary with the state that it has.
+    /// Becomes primary with the local state.
     async fn take_over(self: &Rc<Self>) {
         let epoch = self.next_epoch();
         self.promise(epoch);
-        self.begin_tenure(epoch, None, &[]).await;
+        self.become_primary(epoch, None, &[]).await;
     }
 
-    /// Begins to act as primary from a state (by default its own), once that is durable and if no newer epoch is known.
-    async fn begin_tenure(self: &Rc<Self>, epoch: Epoch, state: Option<Replica>, grants: &[(HostId, u64)]) {
+    /// Becomes primary with `state`, or the local state if `None`, once it is durable and unless a newer epoch has
+    /// appeared.
+    async fn become_primary(self: &Rc<Self>, epoch: Epoch, state: Option<Replica>, grants: &[(HostId, u64)]) {
         {
             let mut replica = self.replica.borrow_mut();
             match state {
-                Some(state) => self.replace(&mut replica, state, epoch),
+                Some(state) => self.replace_state(&mut replica, state, epoch),
                 None => {
-                    replica.progress.joined = epoch;
-                    self.queue.change(replica.progress_row());
+                    replica.progress.synced_epoch = epoch;
+                    self.queue.push(replica.progress_change());
                 }
             }
         }
@@ -98,88 +99,89 @@ impl Node {
             return;
         }
         let progress = self.replica.borrow().progress;
-        let mut tenure = Tenure::new(&progress, self.peers(), self.setup.rules.compares_epochs());
-        grants.iter().for_each(|(peer, until_ns)| tenure.granted(*peer, *until_ns));
-        let leased_until_ns = tenure.leased_until_ns();
+        let mut primary_state = PrimaryState::new(&progress, self.peers(), self.setup.rules.compares_epochs());
+        grants.iter().for_each(|(peer, until_ns)| primary_state.record_grant(*peer, *until_ns));
+        let leased_until_ns = primary_state.leased_until_ns();
         {
-            let mut memory = self.memory.borrow_mut();
-            memory.primary = Some(self.id());
-            memory.tenure = Some(tenure);
+            let mut volatile = self.volatile.borrow_mut();
+            volatile.primary = Some(self.id());
+            volatile.primary_state = Some(primary_state);
         }
-        // Its own grant counts like any other.
+        // Record this node's own grant like any other.
         self.record_lease_until(epoch, true, leased_until_ns);
-        self.record_leased();
+        self.record_held_leases();
         self.record_role();
         for peer in self.peers() {
-            self.host.spawn(self.clone().ship_to(peer, epoch));
+            self.host.spawn(self.clone().replicate_to(peer, epoch));
         }
     }
 
-    /// Asks every node for a lease. With a majority's grants, takes over with the newest state among them.
-    async fn acquire(self: &Rc<Self>) {
+    /// Requests a lease from every node. With grants from a majority, takes over with the newest state among them.
+    async fn acquire_lease(self: &Rc<Self>) {
         let epoch = self.next_epoch();
-        let (answers, mut arriving) = mpsc::unbounded_channel();
+        let (response_tx, mut response_rx) = mpsc::unbounded_channel();
         for peer in self.peers() {
-            let (node, answers) = (self.clone(), answers.clone());
+            let (node, response_tx) = (self.clone(), response_tx.clone());
             self.host.spawn(async move {
                 // The lease counts from before it was requested.
                 let sent_ns = node.host.local_ns();
-                let answer = node.tell(peer, &Message::Acquire { epoch }).await;
-                drop(answers.send((peer, sent_ns, answer)));
+                let response = node.call_peer(peer, &PeerRequest::Acquire { epoch }).await;
+                drop(response_tx.send((peer, sent_ns, response)));
             });
         }
-        drop(answers);
+        drop(response_tx);
         let majority = self.setup.nodes.len() / 2 + 1;
-        let lease_ns = self.setup.patience.as_nanos() as u64;
+        let lease_ns = self.setup.takeover_timeout.as_nanos() as u64;
         let mut grants = Vec::new();
-        let age = |state: &Replica| (state.progress.joined, state.progress.position.index);
+        let recency = |state: &Replica| (state.progress.synced_epoch, state.progress.position.index);
         let mut newest: Option<Replica> = None;
-        while let Some((peer, sent_ns, answer)) = arriving.recv().await {
-            match answer {
-                Some(PeerAnswer::Granted(state)) => {
-                    if newest.as_ref().is_none_or(|newest| age(&state) > age(newest)) {
+        while let Some((peer, sent_ns, response)) = response_rx.recv().await {
+            match response {
+                Some(PeerResponse::Granted(state)) => {
+                    if newest.as_ref().is_none_or(|newest| recency(&state) > recency(newest)) {
                         newest = Some(state);
                     }
                     grants.push((peer, sent_ns + lease_ns));
                 }
-                Some(PeerAnswer::Refused(promised)) => self.memory.borrow_mut().hear_of(promised),
+                Some(PeerResponse::Refused(promised)) => self.volatile.borrow_mut().observe_epoch(promised),
                 _ => {}
             }
             if grants.len() + 1 >= majority {
-                // Meanwhile this node may have granted a lease itself.
-                if !self.grants(epoch) {
+                // This node may have granted a lease to another node in the meantime.
+                if !self.can_grant(epoch) {
                     break;
                 }
                 self.promise(epoch);
-                let newest = newest.filter(|newest| age(newest) > age(&self.replica.borrow()));
-                return self.begin_tenure(epoch, newest, &grants).await;
+                let newest = newest.filter(|newest| recency(newest) > recency(&self.replica.borrow()));
+                return self.become_primary(epoch, newest, &grants).await;
             }
         }
-        self.give_up(epoch).await;
+        self.abandon_acquire(epoch).await;
     }
 
-    /// Ends an attempt to get the lease: the grantors need not wait for it to expire, and this node waits for its next
-    /// turn.
-    async fn give_up(self: &Rc<Self>, epoch: Epoch) {
-        // The next attempt has an epoch of its own: a late message of this one must not end the lease that it gets.
-        self.memory.borrow_mut().hear_of(epoch);
-        self.hand_back(epoch);
-        let draw = self.host.with_rng(rand::Rng::next_u64);
-        self.host.sleep(Duration::from_nanos(rng::below(draw, self.setup.patience.as_nanos() as u64))).await;
+    /// Abandons an attempt to acquire the lease: releases the grants and backs off for a random time.
+    async fn abandon_acquire(self: &Rc<Self>, epoch: Epoch) {
+        // Use a new epoch next time, so that a delayed release from this attempt cannot cancel the next lease.
+        self.volatile.borrow_mut().observe_epoch(epoch);
+        self.broadcast_release(epoch);
+        let random = self.host.with_rng(rand::Rng::next_u64);
+        self.host
+            .sleep(Duration::from_nanos(rng::scale_below(random, self.setup.takeover_timeout.as_nanos() as u64)))
+            .await;
     }
 
-    /// Tells every node that the lease which it may have granted to this epoch is over.
-    pub(crate) fn hand_back(self: &Rc<Self>, epoch: Epoch) {
+    /// Asks every peer to cancel its lease grant for `epoch`.
+    pub(crate) fn broadcast_release(self: &Rc<Self>, epoch: Epoch) {
         for peer in self.peers() {
             let node = self.clone();
-            self.host.spawn(async move { node.tell(peer, &Message::Release { epoch }).await });
+            self.host.spawn(async move { node.call_peer(peer, &PeerRequest::Release { epoch }).await });
         }
     }
 
-    /// Sends one message and waits for its answer.
-    async fn tell(&self, peer: HostId, message: &Message) -> Option<PeerAnswer> {
-        let deadline = self.setup.patience / 4;
-        let answer = self.host.transport().call(peer, message.kind(), encode(message), deadline, None).await;
-        decode(&answer.ok()?)
+    /// Sends one message and waits for the response.
+    async fn call_peer(&self, peer: HostId, message: &PeerRequest) -> Option<PeerResponse> {
+        let deadline = self.setup.takeover_timeout / 4;
+        let response = self.host.transport().call(peer, message.kind(), encode(message), deadline, None).await;
+        decode(&response.ok()?)
     }
 }

@@ -1,61 +1,62 @@
-//! The messages between nodes. A primary's messages carry its epoch; a receiver that knows a newer one says so.
+//! The messages between nodes. Each carries the sender's epoch, and a receiver that knows a newer one rejects it.
 
-use super::replica::{Epoch, Position, Progress, Replica, Update};
+use super::replica::{Epoch, Replica, ReplicaProgress, Update, UpdatePosition};
 use crate::trace::MessageKind;
 use serde::{Deserialize, Serialize};
 
-/// A message between nodes.
+/// A request from one node to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Message {
-    /// Updates that follow `previous`; without any it is a sign of life.
+pub(crate) enum PeerRequest {
+    /// The updates that follow `previous`, or a heartbeat if there are none.
     Append {
-        /// The sender's tenure.
+        /// The sender's epoch.
         epoch: Epoch,
-        /// How many updates its history had when the tenure began.
+        /// The number of updates at the start of the epoch.
         start: u64,
-        /// What the first update follows.
-        previous: Position,
-        /// In order, without gaps.
+        /// The position that precedes the first update.
+        previous: UpdatePosition,
+        /// The updates, in order and without gaps.
         updates: Vec<Update>,
     },
-    /// The primary's whole state, for a node whose history differs or is too old.
+    /// The primary's full state, for a node whose history has diverged or lags too far.
     Install {
-        /// The sender's tenure.
+        /// The sender's epoch.
         epoch: Epoch,
-        /// Its state.
+        /// The sender's state.
         state: Replica,
     },
-    /// A node that wants to be primary asks for a lease, and for what the receiver knows.
+    /// A candidate's request for a lease and for the receiver's state.
     Acquire {
-        /// The tenure that would begin.
+        /// The proposed epoch.
         epoch: Epoch,
     },
-    /// This tenure is over, or will not begin, and so is its lease.
+    /// A notice that an epoch has ended or was abandoned, which cancels its lease.
     Release {
-        /// The tenure.
+        /// The ended epoch.
         epoch: Epoch,
     },
 }
 
-impl Message {
-    /// The kind of message that faults and pictures see.
+impl PeerRequest {
+    /// Returns the message kind used by faults and timelines.
     pub(crate) fn kind(&self) -> MessageKind {
         match self {
-            Message::Append { updates, .. } if updates.is_empty() => MessageKind::Heartbeat,
-            Message::Append { .. } => MessageKind::Replicate,
-            Message::Install { .. } => MessageKind::AntiEntropy,
-            Message::Acquire { .. } | Message::Release { .. } => MessageKind::Vote,
+            PeerRequest::Append { updates, .. } if updates.is_empty() => MessageKind::Heartbeat,
+            PeerRequest::Append { .. } => MessageKind::Replicate,
+            PeerRequest::Install { .. } => MessageKind::AntiEntropy,
+            PeerRequest::Acquire { .. } | PeerRequest::Release { .. } => MessageKind::Vote,
         }
     }
 }
 
-/// An answer. Whatever it says about the sender's state is durable.
+/// A response to a [`PeerRequest`]. Any state that it reports is durable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum PeerAnswer {
-    /// The receiver obeys, and is this far.
-    Obeyed(Progress),
-    /// The lease is granted; this is all that the receiver has.
+pub(crate) enum PeerResponse {
+    /// The request was accepted. Carries the responder's progress.
+    Accepted(ReplicaProgress),
+    /// The lease was granted. Carries the responder's full state.
     Granted(Replica),
-    /// Refused: the node has promised this epoch, or has granted a lease that is still in force.
+    /// The request was rejected because the responder has promised this epoch or has granted a lease that is still
+    /// valid.
     Refused(Epoch),
 }

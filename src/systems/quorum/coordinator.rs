@@ -1,55 +1,54 @@
-//! Serving clients: any node asks every node and waits for a majority.
+//! The coordinator, which serves a client by querying all nodes and waiting for a majority.
 
-use super::node::Node;
-use super::replica::{Claim, Found, Message, Record, ReplicaAnswer, Version};
+use super::node::QuorumNode;
+use super::replica::{CommandClaim, QueryResult, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::kv::{Command, Key, Op, Response};
-use crate::systems::protocol::{Reply, Request};
-use crate::trace::What;
+use crate::systems::protocol::{ClientReply, ClientRequest};
+use crate::trace::EventKind;
 use std::rc::Rc;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 
-/// What a majority has for a key.
-struct Majority {
+/// The result of querying a majority for a key.
+struct QuorumRead {
     /// The newest version.
-    newest: Option<Record>,
-    /// Whether all of them have that version.
+    newest: Option<VersionedValue>,
+    /// Whether a majority already has that version.
     is_stored: bool,
     /// Whether this attempt holds its command's claim.
     is_claimed: bool,
 }
 
-impl Node {
+impl QuorumNode {
     /// Serves a client's request.
-    pub(crate) async fn serve(self: &Rc<Self>, request: Request) -> Reply {
+    pub(crate) async fn serve(self: &Rc<Self>, request: ClientRequest) -> ClientReply {
         let command = request.command;
-        let refused = Reply::Refused { hint: None };
-        // Nothing can have taken effect up to here: a claim alone changes no value.
+        let refused = ClientReply::Refused { hint: None };
+        // Nothing has taken effect yet, because a claim alone changes no value.
         let Some(found) = self.query(&command).await else { return refused };
         let key = command.op.key();
         if !found.is_claimed {
-            return self.finish(&command, found.newest).await;
+            return self.complete_claimed(&command, found.newest).await;
         }
         let value = found.newest.and_then(|record| record.value);
         let (outcome, written) = match command.op {
             Op::Get { .. } => (Response::Value(value), None),
             Op::Put { value, .. } => (Response::Done, Some(Some(value))),
             Op::Delete { .. } => (Response::Done, Some(None)),
-            // Nothing keeps another coordinator from doing the same with the same version: this is the flaw of cas
-            // here.
+            // Another coordinator can do the same from the same version, which is why cas is not linearizable here.
             Op::Cas { expected, new, .. } if value == expected => (Response::Swapped, Some(Some(new))),
             Op::Cas { .. } => (Response::Mismatch { found: value }, None),
         };
-        let answered = match (written, found.newest) {
+        let returned = match (written, found.newest) {
             (Some(value), newest) => {
                 let counter = newest.map_or(0, |record| record.version.counter) + 1;
-                let record = Record { version: Version { counter, writer: command.tag }, value };
+                let record = VersionedValue { version: Version { counter, writer: command.request_id }, value };
                 if !self.store_at_majority(key, record).await {
-                    return Reply::Unknown;
+                    return ClientReply::Unknown;
                 }
                 Some(record)
             }
-            // The next reader must not get an older value than this read returned.
-            (None, Some(newest)) if !found.is_stored && self.setup.rules.awaits_repair => {
+            // Write back, so that a later read cannot return an older value.
+            (None, Some(newest)) if !found.is_stored && self.config.rules.awaits_repair => {
                 if !self.store_at_majority(key, newest).await {
                     return refused;
                 }
@@ -57,82 +56,85 @@ impl Node {
             }
             (None, newest) => newest,
         };
-        self.acknowledge(&command, outcome, answered)
+        self.acknowledge(&command, outcome, returned)
     }
 
-    /// Finishes a command that another attempt has claimed. If that attempt is seen to have written, its write is
-    /// stored at a majority.
-    async fn finish(self: &Rc<Self>, command: &Command, newest: Option<Record>) -> Reply {
-        let Some(record) = newest.filter(|record| record.version.writer == command.tag) else { return Reply::Unknown };
+    /// Completes a command that another attempt has claimed. If that attempt's write is visible, stores it on a
+    /// majority.
+    async fn complete_claimed(self: &Rc<Self>, command: &Command, newest: Option<VersionedValue>) -> ClientReply {
+        let Some(record) = newest.filter(|record| record.version.writer == command.request_id) else {
+            return ClientReply::Unknown;
+        };
         if !self.store_at_majority(command.op.key(), record).await {
-            return Reply::Unknown;
+            return ClientReply::Unknown;
         }
         let outcome = if let Op::Cas { .. } = command.op { Response::Swapped } else { Response::Done };
         self.acknowledge(command, outcome, Some(record))
     }
 
-    /// Answers with what was read or written.
-    fn acknowledge(&self, command: &Command, outcome: Response, answered: Option<Record>) -> Reply {
+    /// Records the acknowledgement and the version that was read or written, and builds the reply.
+    fn acknowledge(&self, command: &Command, outcome: Response, returned: Option<VersionedValue>) -> ClientReply {
         let key = command.op.key();
-        if let Some(Record { version: Version { counter, writer }, .. }) = answered {
-            self.host.record(What::Version { key, counter, writer, answers: true });
+        if let Some(VersionedValue { version: Version { counter, writer }, .. }) = returned {
+            self.host.record(EventKind::Version { key, counter, writer, answers: true });
         }
-        self.host.record_acknowledge(command.tag, key, 0);
-        Reply::Ok { outcome, acknowledged_by: self.host.id(), term: 0 }
+        self.host.record_acknowledge(command.request_id, key, 0);
+        ClientReply::Ok { outcome, acknowledged_by: self.host.id(), term: 0 }
     }
 
-    /// How many nodes make a majority.
+    /// Returns the size of a majority.
     fn majority(&self) -> usize {
-        self.setup.nodes.len() / 2 + 1
+        self.config.nodes.len() / 2 + 1
     }
 
-    /// Sends a message to every node, this one included; returns the answers as they arrive.
-    fn ask_everybody(self: &Rc<Self>, message: Message) -> UnboundedReceiver<ReplicaAnswer> {
-        let (answers, arriving) = mpsc::unbounded_channel();
+    /// Sends a message to every node, including this one, and returns a channel of the responses.
+    fn broadcast(self: &Rc<Self>, message: ReplicaRequest) -> UnboundedReceiver<ReplicaResponse> {
+        let (response_tx, response_rx) = mpsc::unbounded_channel();
         for peer in self.peers() {
-            let (node, answers, message) = (self.clone(), answers.clone(), message.clone());
-            self.host.spawn(async move { node.call(peer, &message).await.map(|answer| answers.send(answer)) });
+            let (node, response_tx, message) = (self.clone(), response_tx.clone(), message.clone());
+            self.host.spawn(async move { node.call(peer, &message).await.map(|response| response_tx.send(response)) });
         }
         let node = self.clone();
-        self.host.spawn(async move { node.handle(message).await.map(|answer| answers.send(answer)) });
-        arriving
+        self.host.spawn(async move { node.handle(message).await.map(|response| response_tx.send(response)) });
+        response_rx
     }
 
-    /// Asks for the newest version of a command's key; a write claims its command. `None` without a majority.
-    async fn query(self: &Rc<Self>, command: &Command) -> Option<Majority> {
-        let (key, tag) = (command.op.key(), command.tag);
+    /// Queries the newest version of a command's key and, for a write, claims the command. Returns `None` if no
+    /// majority responds.
+    async fn query(self: &Rc<Self>, command: &Command) -> Option<QuorumRead> {
+        let (key, request_id) = (command.op.key(), command.request_id);
         let claim = command.op.is_write().then(|| {
             let attempt = self.host.with_rng(rand::Rng::next_u64);
-            (tag.session, Claim { sequence: tag.sequence, attempt })
+            (request_id.session, CommandClaim { sequence: request_id.sequence, attempt })
         });
-        let mut arriving = self.ask_everybody(Message::Query { key, claim });
-        let mut answers: Vec<Found> = Vec::new();
-        while let Some(answer) = arriving.recv().await {
-            if let ReplicaAnswer::Found(found) = answer {
-                answers.push(found);
+        let mut response_rx = self.broadcast(ReplicaRequest::Query { key, claim });
+        let mut responses: Vec<QueryResult> = Vec::new();
+        while let Some(response) = response_rx.recv().await {
+            if let ReplicaResponse::Found(found) = response {
+                responses.push(found);
             }
-            let claimed = answers.iter().filter(|found| found.is_claimed).count();
-            let is_hopeless = answers.len() - claimed > self.setup.nodes.len() - self.majority();
-            if claimed >= self.majority() || (is_hopeless && answers.len() >= self.majority()) {
+            let claimed = responses.iter().filter(|found| found.is_claimed).count();
+            let is_claim_impossible = responses.len() - claimed > self.config.nodes.len() - self.majority();
+            if claimed >= self.majority() || (is_claim_impossible && responses.len() >= self.majority()) {
                 break;
             }
         }
-        if answers.len() < self.majority() {
+        if responses.len() < self.majority() {
             return None;
         }
-        let newest = answers.iter().filter_map(|found| found.record).max_by_key(|record| record.version);
-        let holders = answers.iter().filter(|found| found.record == newest).count();
-        let claimed = answers.iter().filter(|found| found.is_claimed).count();
-        Some(Majority { newest, is_stored: holders >= self.majority(), is_claimed: claimed >= self.majority() })
+        let newest = responses.iter().filter_map(|found| found.record).max_by_key(|record| record.version);
+        let holders = responses.iter().filter(|found| found.record == newest).count();
+        let claimed = responses.iter().filter(|found| found.is_claimed).count();
+        Some(QuorumRead { newest, is_stored: holders >= self.majority(), is_claimed: claimed >= self.majority() })
     }
 
-    /// Stores a version of a key at a majority; `false` if no majority answers.
-    async fn store_at_majority(self: &Rc<Self>, key: Key, record: Record) -> bool {
-        let mut arriving = self.ask_everybody(Message::Store { key, record });
+    /// Stores a version of a key on a majority. Returns `false` if no majority responds.
+    async fn store_at_majority(self: &Rc<Self>, key: Key, record: VersionedValue) -> bool {
+        let mut response_rx = self.broadcast(ReplicaRequest::Store { key, record });
         let mut stored = 0;
         while stored < self.majority() {
-            match arriving.recv().await {
-                Some(ReplicaAnswer::Stored) => stored += 1,
+            match response_rx.recv().await {
+                Some(ReplicaResponse::Stored) => stored += 1,
                 Some(_) => {}
                 None => return false,
             }

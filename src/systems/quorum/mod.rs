@@ -1,19 +1,21 @@
-//! No primary: any node coordinates, and any two majorities intersect.
+//! A leaderless quorum store: any node can coordinate, and any two majorities intersect.
 //!
-//! A write asks a majority for the newest version of its key and stores a newer one at a majority. A read asks a
-//! majority and answers the newest version, which it first stores at a majority if it was not there already (Attiya,
-//! Bar-Noy and Dolev, "Sharing memory robustly in message-passing systems", 1995; with several writers: Lynch and
-//! Shvartsman, 1997). Puts, deletes and gets are linearizable under any faults that leave disks alone, and available
-//! whenever a majority is. A cas is a read and then a write, with nothing in between that excludes another one: two of
-//! them may compare the same value and both swap. Repairing reads or writes does not help. It takes an order of all
-//! operations on a key, which is consensus.
+//! A write queries a majority for the newest version of its key and stores a newer one on a majority. A read queries a
+//! majority and returns the newest version, first writing it back to a majority if necessary (Attiya, Bar-Noy and
+//! Dolev, "Sharing memory robustly in message-passing systems", 1995; for multiple writers, Lynch and Shvartsman,
+//! 1997). Puts, deletes and gets are linearizable under any faults that do not affect disks, and are available whenever
+//! a majority is. A compare-and-set is a read followed by a write without mutual exclusion, so two of them can see the
+//! same value and both succeed. Read repair cannot fix this. It requires a total order of the operations on a key,
+//! which is consensus.
 //!
-//! A command takes effect at most once. An attempt must first claim the command at a majority. A second attempt that
-//! finds it claimed can only complete the write that it finds, or answer that the outcome is unknown.
+//! A command takes effect at most once. An attempt must first claim the command on a majority. A later attempt that
+//! finds it claimed can only complete the write that it finds, or report an unknown outcome.
 //!
-//! No node is primary, so no role is recorded, and a fault that targets the leader finds none.
+//! There is no leader, so no roles are recorded, and faults that target the leader have no effect.
 //!
-//! * `replica`: versions, claims, messages. * `node`: one process. * `coordinator`: serving clients.
+//! * `replica`: versions, claims and messages.
+//! * `node`: one process.
+//! * `coordinator`: serves clients.
 
 mod coordinator;
 mod node;
@@ -22,73 +24,74 @@ mod replica;
 #[cfg(test)]
 mod tests;
 
-use super::storage::states::States;
-use super::{Capabilities, Cluster, Deployment, Process};
+use super::storage::node_states::NodeStates;
+use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use crate::host::Host;
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
-use node::Node;
+use node::QuorumNode;
 use replica::Replica;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The value of a disk's row `format`.
+/// The format identifier stored on each disk.
 const FORMAT: &str = "schism quorum storage 1";
 
-/// What the promises of a node rest on. Tests change it, to see that the checks notice.
+/// The safety-critical behaviour of a node. Tests change it to verify that the checks detect the bug.
 #[derive(Clone, Copy)]
-struct Rules {
-    /// Whether a read answers only once a majority has the version that it returns.
+struct QuorumRules {
+    /// Whether a read waits until a majority has the version that it returns.
     awaits_repair: bool,
 }
 
-/// The settings that all nodes share.
-struct Setup {
-    rules: Rules,
+/// The configuration shared by all nodes.
+struct QuorumConfig {
+    rules: QuorumRules,
     nodes: Vec<HostId>,
-    /// How long a coordinator waits for an answer.
-    deadline: Duration,
-    /// Time between two full exchanges with another node.
-    interval: Duration,
+    /// The coordinator's timeout for a response.
+    rpc_timeout: Duration,
+    /// The time between anti-entropy exchanges.
+    exchange_interval: Duration,
 }
 
-/// A cluster of equals.
+/// A cluster of the leaderless quorum store.
 pub(crate) struct QuorumCluster {
-    setup: Rc<Setup>,
-    states: States<Replica>,
+    config: Rc<QuorumConfig>,
+    states: NodeStates<Replica>,
 }
 
 impl QuorumCluster {
-    /// A fresh cluster.
+    /// Creates a cluster with empty disks.
     pub(crate) fn new(deployment: &Deployment) -> QuorumCluster {
-        QuorumCluster::with_rules(deployment, Rules { awaits_repair: true })
+        QuorumCluster::with_rules(deployment, QuorumRules { awaits_repair: true })
     }
 
-    fn with_rules(deployment: &Deployment, rules: Rules) -> QuorumCluster {
+    fn with_rules(deployment: &Deployment, rules: QuorumRules) -> QuorumCluster {
         let nodes: Vec<HostId> = deployment.nodes().collect();
-        let states = States::new(&nodes);
-        let (deadline, interval) = (deployment.takeover_after / 3, deployment.heartbeat * 2);
-        QuorumCluster { setup: Rc::new(Setup { rules, nodes, deadline, interval }), states }
+        let states = NodeStates::new(&nodes);
+        let (rpc_timeout, exchange_interval) = (deployment.takeover_after / 3, deployment.heartbeat * 2);
+        QuorumCluster { config: Rc::new(QuorumConfig { rules, nodes, rpc_timeout, exchange_interval }), states }
     }
 }
 
 impl Cluster for QuorumCluster {
-    fn process(&self, host: Host) -> Process {
-        let setup = self.setup.clone();
-        self.states
-            .process(host, FORMAT, move |host, database, replica| Node::new(host, setup.clone(), database, replica))
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let config = self.config.clone();
+        self.states.process(host, FORMAT, move |host, database, replica| {
+            QuorumNode::new(host, config.clone(), database, replica)
+        })
     }
 
-    fn state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.states.values(node))
     }
 
-    fn needs_majority_only(&self) -> bool {
+    fn is_available_with_majority(&self) -> bool {
         true
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { disks: true, members: false, leader: false }
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities { disks: true, members: false, leader: false }
     }
 }

@@ -1,46 +1,51 @@
-//! One process: its state, and what it answers to other nodes.
+//! A quorum node: its state and its handling of requests from other nodes.
 
-use super::Setup;
-use super::replica::{Claim, Found, Message, Record, Replica, ReplicaAnswer, Version};
+use super::QuorumConfig;
+use super::replica::{CommandClaim, QueryResult, Replica, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::host::Host;
-use crate::host::transport::Incoming;
-use crate::kv::{Key, Tag};
-use crate::systems::message::{decode, encode};
+use crate::host::transport::IncomingRequest;
+use crate::kv::{Key, RequestId};
+use crate::systems::codec::{decode, encode};
 use crate::systems::storage::database::Database;
-use crate::systems::storage::process;
-use crate::systems::storage::rows::Change;
-use crate::systems::storage::states::Shared;
+use crate::systems::storage::node_states::SharedNodeState;
+use crate::systems::storage::rows::RowChange;
+use crate::systems::storage::supervisor;
 use crate::systems::storage::write_queue::WriteQueue;
-use crate::trace::{HostId, MessageKind, What};
+use crate::trace::{EventKind, HostId, MessageKind};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use tokio::sync::Notify;
 
-/// One process.
-pub(super) struct Node {
+/// One process of a quorum node.
+pub(super) struct QuorumNode {
     pub host: Host,
-    pub setup: Rc<Setup>,
-    queue: WriteQueue<Change>,
-    replica: Shared<Replica>,
-    /// The versions that it has recorded, by key.
-    told: RefCell<BTreeMap<Key, Version>>,
-    /// How many changes were made, and how many of them are durable.
+    pub config: Rc<QuorumConfig>,
+    queue: WriteQueue<RowChange>,
+    replica: SharedNodeState<Replica>,
+    /// The last version of each key that was recorded in the trace.
+    recorded_versions: RefCell<BTreeMap<Key, Version>>,
+    /// The number of changes made, and the number that are durable.
     changes: Cell<u64>,
     durable: Cell<u64>,
     has_failed: Cell<bool>,
     failure: Notify,
 }
 
-impl Node {
-    /// A process that starts from what its disk holds.
-    pub(crate) fn new(host: &Host, setup: Rc<Setup>, database: Database, replica: Shared<Replica>) -> Rc<Node> {
-        Rc::new(Node {
+impl QuorumNode {
+    /// Creates a node from the state recovered from its disk.
+    pub(crate) fn new(
+        host: &Host,
+        config: Rc<QuorumConfig>,
+        database: Database,
+        replica: SharedNodeState<Replica>,
+    ) -> Rc<QuorumNode> {
+        Rc::new(QuorumNode {
             queue: WriteQueue::new(host.clone(), database, Database::write),
             host: host.clone(),
-            setup,
+            config,
             replica,
-            told: RefCell::default(),
+            recorded_versions: RefCell::default(),
             changes: Cell::new(0),
             durable: Cell::new(0),
             has_failed: Cell::new(false),
@@ -48,56 +53,59 @@ impl Node {
         })
     }
 
-    /// The other nodes.
+    /// Returns the other nodes.
     pub(crate) fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
-        self.setup.nodes.iter().copied().filter(|node| *node != self.host.id())
+        self.config.nodes.iter().copied().filter(|node| *node != self.host.id())
     }
 
-    /// Answers a message once everything that the answer says is durable; `None` if the disk has failed.
-    pub(crate) async fn handle(&self, message: Message) -> Option<ReplicaAnswer> {
-        let (answer, asked) = match message {
-            Message::Query { key, claim } => {
+    /// Handles a message and responds once the reported state is durable. Returns `None` if the disk has failed.
+    pub(crate) async fn handle(&self, message: ReplicaRequest) -> Option<ReplicaResponse> {
+        let (response, accessed_key) = match message {
+            ReplicaRequest::Query { key, claim } => {
                 let is_claimed = claim.is_none_or(|(session, claim)| self.claim(session, claim));
-                (ReplicaAnswer::Found(Found { record: self.replica.borrow().record(key), is_claimed }), Some(key))
+                (
+                    ReplicaResponse::Found(QueryResult { record: self.replica.borrow().record(key), is_claimed }),
+                    Some(key),
+                )
             }
-            Message::Store { key, record } => {
+            ReplicaRequest::Store { key, record } => {
                 self.store(key, record);
-                (ReplicaAnswer::Stored, Some(key))
+                (ReplicaResponse::Stored, Some(key))
             }
-            Message::Exchange(records) => {
+            ReplicaRequest::Exchange(records) => {
                 records.into_iter().for_each(|(key, record)| self.store(key, record));
-                (ReplicaAnswer::Everything(self.replica.borrow().everything()), None)
+                (ReplicaResponse::AllRecords(self.replica.borrow().all_records()), None)
             }
         };
-        let version = asked.map(|key| (key, self.version(key)));
-        self.settled().await?;
-        version.into_iter().for_each(|(key, version)| self.tell(key, version));
-        Some(answer)
+        let version = accessed_key.map(|key| (key, self.version(key)));
+        self.wait_until_durable().await?;
+        version.into_iter().for_each(|(key, version)| self.record_version(key, version));
+        Some(response)
     }
 
-    /// The version that it has of a key; 0 if none.
+    /// Returns this node's version of a key, or version 0 if it has none.
     fn version(&self, key: Key) -> Version {
-        let none = Version { counter: 0, writer: Tag { session: 0, sequence: 0 } };
+        let none = Version { counter: 0, writer: RequestId { session: 0, sequence: 0 } };
         self.replica.borrow().record(key).map_or(none, |record| record.version)
     }
 
-    /// Records a version that is durable, if it is news: of two that were waited for, the newer one may come first.
-    fn tell(&self, key: Key, version: Version) {
-        let is_news = self.told.borrow().get(&key).is_none_or(|told| *told < version);
-        if is_news {
-            self.told.borrow_mut().insert(key, version);
+    /// Records a durable version unless a newer one has been recorded. Concurrent flushes can complete out of order.
+    fn record_version(&self, key: Key, version: Version) {
+        let is_newer = self.recorded_versions.borrow().get(&key).is_none_or(|recorded| *recorded < version);
+        if is_newer {
+            self.recorded_versions.borrow_mut().insert(key, version);
             let Version { counter, writer } = version;
-            self.host.record(What::Version { key, counter, writer, answers: false });
+            self.host.record(EventKind::Version { key, counter, writer, answers: false });
         }
     }
 
-    fn claim(&self, session: u64, claim: Claim) -> bool {
+    fn claim(&self, session: u64, claim: CommandClaim) -> bool {
         let (is_claimed, change) = self.replica.borrow_mut().claim(session, claim);
         self.write(change);
         is_claimed
     }
 
-    fn store(&self, key: Key, record: Record) {
+    fn store(&self, key: Key, record: VersionedValue) {
         let change = self.replica.borrow_mut().store(key, record);
         if change.is_some() {
             self.host.record_apply(record.version.writer, key);
@@ -105,15 +113,15 @@ impl Node {
         self.write(change);
     }
 
-    fn write(&self, change: Option<Change>) {
+    fn write(&self, change: Option<RowChange>) {
         if let Some(change) = change {
-            self.queue.change(change);
+            self.queue.push(change);
             self.changes.set(self.changes.get() + 1);
         }
     }
 
-    /// Waits until this node's whole state is durable; `None` if the disk has failed, and then the process ends.
-    async fn settled(&self) -> Option<()> {
+    /// Waits until the whole state is durable. Returns `None` if the disk has failed, which ends the process.
+    async fn wait_until_durable(&self) -> Option<()> {
         let changes = self.changes.get();
         if self.durable.get() >= changes {
             return Some(());
@@ -127,27 +135,27 @@ impl Node {
         Some(())
     }
 
-    /// Calls another node and waits for its answer.
-    pub(crate) async fn call(&self, peer: HostId, message: &Message) -> Option<ReplicaAnswer> {
+    /// Sends a message to another node and waits for the response.
+    pub(crate) async fn call(&self, peer: HostId, message: &ReplicaRequest) -> Option<ReplicaResponse> {
         let kind = match message {
-            Message::Query { .. } => MessageKind::Other,
-            Message::Store { .. } => MessageKind::Replicate,
-            Message::Exchange(_) => MessageKind::AntiEntropy,
+            ReplicaRequest::Query { .. } => MessageKind::Other,
+            ReplicaRequest::Store { .. } => MessageKind::Replicate,
+            ReplicaRequest::Exchange(_) => MessageKind::AntiEntropy,
         };
-        let answer = self.host.transport().call(peer, kind, encode(message), self.setup.deadline, None).await;
-        decode(&answer.ok()?)
+        let response = self.host.transport().call(peer, kind, encode(message), self.config.rpc_timeout, None).await;
+        decode(&response.ok()?)
     }
 
-    /// Exchanges the whole state with one node after the other, so that a majority's values reach all nodes.
-    async fn exchange(self: Rc<Self>) {
+    /// Exchanges the full state with each peer in turn, so that all nodes converge.
+    async fn anti_entropy_loop(self: Rc<Self>) {
         loop {
             for peer in self.peers() {
-                self.host.sleep(self.setup.interval).await;
+                self.host.sleep(self.config.exchange_interval).await;
                 if self.has_failed.get() {
                     return;
                 }
-                let mine = Message::Exchange(self.replica.borrow().everything());
-                if let Some(ReplicaAnswer::Everything(records)) = self.call(peer, &mine).await {
+                let request = ReplicaRequest::Exchange(self.replica.borrow().all_records());
+                if let Some(ReplicaResponse::AllRecords(records)) = self.call(peer, &request).await {
                     records.into_iter().for_each(|(key, record)| self.store(key, record));
                 }
             }
@@ -155,12 +163,12 @@ impl Node {
     }
 }
 
-impl process::Node for Node {
-    fn begin(self: &Rc<Self>) {
-        self.host.spawn(self.clone().exchange());
+impl supervisor::SupervisedNode for QuorumNode {
+    fn spawn_tasks(self: &Rc<Self>) {
+        self.host.spawn(self.clone().anti_entropy_loop());
     }
 
-    async fn answer(self: Rc<Self>, incoming: Incoming) -> Option<Vec<u8>> {
+    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
         if incoming.kind == MessageKind::Request {
             return Some(encode(&self.serve(decode(&incoming.payload)?).await));
         }

@@ -1,105 +1,106 @@
-//! The state of one node: the newest version of each key that it has seen, and the attempt that claimed each command.
+//! The state of one replica: the newest known version of each key, and the attempt that claimed each command.
 
-use crate::kv::{Key, Tag, Value};
-use crate::systems::storage::database::OpenError;
-use crate::systems::storage::rows::{Change, Encoded};
-use crate::systems::storage::states::State;
+use crate::kv::{Key, RequestId, Value};
+use crate::systems::storage::database::DatabaseOpenError;
+use crate::systems::storage::node_states::RowBackedState;
+use crate::systems::storage::rows::{EncodedValue, RowChange};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Orders the writes of a key. A command writes at most once, so no two writes share a version.
+/// A version number that totally orders the writes to a key. A command writes at most once, so no two writes share a
+/// version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Version {
-    /// One more than the newest counter that its coordinator found.
+    /// The highest counter that the coordinator observed, plus one.
     pub counter: u64,
-    /// The command; breaks ties.
-    pub writer: Tag,
+    /// The request that made the write. Breaks ties between equal counters.
+    pub writer: RequestId,
 }
 
 /// A value with its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Record {
-    /// Its version.
+pub(crate) struct VersionedValue {
+    /// The version of the write.
     pub version: Version,
-    /// The value; `None` once removed.
+    /// The value, or `None` if the key was deleted.
     pub value: Option<Value>,
 }
 
-/// An attempt's claim on its command. A node grants it to the first attempt that it hears of.
+/// An attempt's exclusive claim to execute a command. A replica grants the claim to the first attempt that it receives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Claim {
-    /// The command's number in its session.
+pub(crate) struct CommandClaim {
+    /// The command's sequence number within its session.
     pub sequence: u64,
-    /// The attempt: a number drawn at random.
+    /// A random ID that identifies the attempt.
     pub attempt: u64,
 }
 
-/// A message between nodes.
+/// A request from one replica to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Message {
-    /// Asks for the newest version of a key; a write also claims its command.
+pub(crate) enum ReplicaRequest {
+    /// Requests the newest version of a key. For a write, also claims the command.
     Query {
         /// The key.
         key: Key,
-        /// The session and its claim.
-        claim: Option<(u64, Claim)>,
+        /// The session ID and the claim, for a write.
+        claim: Option<(u64, CommandClaim)>,
     },
-    /// Stores a version of a key, unless a newer one is there.
+    /// Stores a version of a key, unless the replica has a newer one.
     Store {
         /// The key.
         key: Key,
-        /// The version.
-        record: Record,
+        /// The value and its version.
+        record: VersionedValue,
     },
-    /// The sender's whole state; the answer is the receiver's.
-    Exchange(Vec<(Key, Record)>),
+    /// Sends all of the sender's records. The response contains all of the receiver's.
+    Exchange(Vec<(Key, VersionedValue)>),
 }
 
-/// An answer. Everything it says is durable.
+/// A replica's response. All state that it reports is durable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum ReplicaAnswer {
-    /// The answer to a query.
-    Found(Found),
-    /// The version is stored, or a newer one is.
+pub(crate) enum ReplicaResponse {
+    /// The response to a query.
+    Found(QueryResult),
+    /// The replica has stored this version or a newer one.
     Stored,
-    /// The whole state.
-    Everything(Vec<(Key, Record)>),
+    /// All of the replica's records.
+    AllRecords(Vec<(Key, VersionedValue)>),
 }
 
-/// What a node has for a key.
+/// A replica's result for a query of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Found {
+pub(crate) struct QueryResult {
     /// The newest version.
-    pub record: Option<Record>,
-    /// Whether the claim was granted; true if none was made.
+    pub record: Option<VersionedValue>,
+    /// Whether the claim was granted. `true` if the query made no claim.
     pub is_claimed: bool,
 }
 
-/// The name of a row on the disk.
+/// The key of a database row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Row {
-    /// A [`Record`].
+pub(crate) enum ReplicaRowKey {
+    /// A [`VersionedValue`].
     Key(Key),
-    /// A [`Claim`].
+    /// A [`CommandClaim`].
     Session(u64),
 }
 
-/// A node's state.
+/// The state of one replica.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Replica {
-    records: BTreeMap<Key, Record>,
-    claims: BTreeMap<u64, Claim>,
+    records: BTreeMap<Key, VersionedValue>,
+    claims: BTreeMap<u64, CommandClaim>,
 }
 
-impl State for Replica {
-    type Row = Row;
+impl RowBackedState for Replica {
+    type Row = ReplicaRowKey;
 
-    fn load(rows: &[(Row, Encoded)]) -> Result<Replica, OpenError> {
+    fn load(rows: &[(ReplicaRowKey, EncodedValue)]) -> Result<Replica, DatabaseOpenError> {
         let mut replica = Replica::default();
         for (row, encoded) in rows {
             match row {
-                Row::Key(key) => drop(replica.records.insert(*key, encoded.open("key")?)),
-                Row::Session(session) => drop(replica.claims.insert(*session, encoded.open("session")?)),
+                ReplicaRowKey::Key(key) => drop(replica.records.insert(*key, encoded.decode("key")?)),
+                ReplicaRowKey::Session(session) => drop(replica.claims.insert(*session, encoded.decode("session")?)),
             }
         }
         Ok(replica)
@@ -111,34 +112,35 @@ impl State for Replica {
 }
 
 impl Replica {
-    /// The newest version of a key.
-    pub(crate) fn record(&self, key: Key) -> Option<Record> {
+    /// Returns the newest version of `key`.
+    pub(crate) fn record(&self, key: Key) -> Option<VersionedValue> {
         self.records.get(&key).copied()
     }
 
-    /// All versions.
-    pub(crate) fn everything(&self) -> Vec<(Key, Record)> {
+    /// Returns the newest version of every key.
+    pub(crate) fn all_records(&self) -> Vec<(Key, VersionedValue)> {
         self.records.iter().map(|(key, record)| (*key, *record)).collect()
     }
 
-    /// Grants a claim, unless another attempt has it or the session has advanced. Also returns the change on the disk.
-    pub(crate) fn claim(&mut self, session: u64, claim: Claim) -> (bool, Option<Change>) {
+    /// Grants a claim, unless another attempt holds it or the session has advanced. Returns whether the claim was
+    /// granted, and the change to persist.
+    pub(crate) fn claim(&mut self, session: u64, claim: CommandClaim) -> (bool, Option<RowChange>) {
         match self.claims.get(&session) {
             Some(known) if known.sequence >= claim.sequence => (*known == claim, None),
             _ => {
                 self.claims.insert(session, claim);
-                (true, Some(Change::set(&Row::Session(session), &claim)))
+                (true, Some(RowChange::set(&ReplicaRowKey::Session(session), &claim)))
             }
         }
     }
 
-    /// Stores a version unless a newer one is there; returns the change on the disk if it was news.
-    pub(crate) fn store(&mut self, key: Key, record: Record) -> Option<Change> {
+    /// Stores a version unless the replica has the same or a newer one. Returns the change to persist, if any.
+    pub(crate) fn store(&mut self, key: Key, record: VersionedValue) -> Option<RowChange> {
         if self.records.get(&key).is_some_and(|known| known.version >= record.version) {
             return None;
         }
         self.records.insert(key, record);
-        Some(Change::set(&Row::Key(key), &record))
+        Some(RowChange::set(&ReplicaRowKey::Key(key), &record))
     }
 }
 
@@ -147,20 +149,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_attempt_of_a_command_has_its_claim() {
+    fn claim_is_granted_to_first_attempt_only() {
         let mut replica = Replica::default();
-        let mut claim = |sequence, attempt| replica.claim(7, Claim { sequence, attempt }).0;
+        let mut claim = |sequence, attempt| replica.claim(7, CommandClaim { sequence, attempt }).0;
         assert!(claim(1, 100));
-        assert!(claim(1, 100), "the same message again");
-        assert!(!claim(1, 200), "another attempt");
+        assert!(claim(1, 100), "a duplicated message is granted again");
+        assert!(!claim(1, 200), "a second attempt is rejected");
         assert!(claim(2, 300));
-        assert!(!claim(1, 100), "the session has gone on");
+        assert!(!claim(1, 100), "the session has advanced");
     }
 
     #[test]
-    fn the_newest_version_stays_in_whatever_order_versions_come() {
-        let tag = |session| Tag { session, sequence: 1 };
-        let record = |counter, session, value| Record { version: Version { counter, writer: tag(session) }, value };
+    fn newest_version_wins_in_any_order() {
+        let request_id = |session| RequestId { session, sequence: 1 };
+        let record = |counter, session, value| VersionedValue {
+            version: Version { counter, writer: request_id(session) },
+            value,
+        };
         let (key, mut replica) = (Key(1), Replica::default());
         assert!(replica.store(key, record(2, 1, Some(21))).is_some());
         assert!(replica.store(key, record(1, 9, Some(19))).is_none());

@@ -1,25 +1,25 @@
-//! What overlapping quorums guarantee, and what they do not.
+//! Tests of the guarantees and limits of overlapping quorums.
 
-use super::{QuorumCluster, Rules};
+use super::{QuorumCluster, QuorumRules};
 use crate::check::CheckName;
-use crate::fault::generate::Nemesis;
 use crate::fault::kinds::Isolate;
 use crate::fault::model::{Fault, Target};
+use crate::fault::nemesis::Nemesis;
 use crate::fault::topology::TargetRole;
-use crate::rng::seeds::Seeds;
+use crate::rng::seeds::SeedRange;
 use crate::run::System;
-use crate::run::{Options, Run, Subject, Verdict, deployment, plan, run, run_subject};
+use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, plan, run, run_target};
 use crate::scenario::{Scenario, load};
 use crate::systems::Cluster;
 
-fn assert_clean(scenario: &Scenario, seed: u64) -> Run {
-    let run = run(scenario, System::QUORUM, seed, &Options::default()).unwrap();
+fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
+    let run = run(scenario, System::QUORUM, seed, &RunOptions::default()).unwrap();
     assert_ne!(run.outcome.verdict, Verdict::Violation, "seed {seed}: {:?}", run.outcome.violations);
     assert!(run.outcome.converged, "seed {seed}");
     run
 }
 
-/// The scenario with writes instead of every cas.
+/// Loads a scenario and replaces every compare-and-swap with a write.
 fn without_cas(name: &str) -> Scenario {
     let mut scenario = load(name).unwrap();
     scenario.expect.clear();
@@ -27,8 +27,8 @@ fn without_cas(name: &str) -> Scenario {
     scenario
 }
 
-/// Twenty seconds of the faults of a scenario.
-fn chaos(name: &str, kinds: &[&str]) -> Scenario {
+/// Returns a 20-second version of the scenario whose nemesis injects the given fault kinds.
+fn with_nemesis(name: &str, kinds: &[&str]) -> Scenario {
     let mut scenario = without_cas(name);
     scenario.timing.duration_ms = 20_000;
     scenario.workload.operations = 1600;
@@ -40,50 +40,54 @@ fn chaos(name: &str, kinds: &[&str]) -> Scenario {
 }
 
 #[test]
-fn reads_and_writes_are_linearizable_in_health() {
+fn reads_and_writes_are_linearizable_without_faults() {
     let scenario = without_cas("concurrent-cas");
-    for seed in Seeds::from_environment(5).unwrap().iter() {
-        let run = assert_clean(&scenario, seed);
+    for seed in SeedRange::from_env(5).unwrap().iter() {
+        let run = assert_no_violation(&scenario, seed);
         assert!(run.outcome.acked * 100 >= run.history.operations.len() as u64 * 95, "{}", run.outcome.acked);
     }
 }
 
 #[test]
-fn reads_and_writes_are_linearizable_whatever_happens_to_links_processes_and_clocks() {
+fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
     let links = ["partition", "one_way", "majorities_ring", "bridge", "flapping", "hold", "kill", "pause"];
     let power = ["partition", "kill", "slow_disk", "disk_errors", "full_disk", "power_loss", "clock"];
-    for seed in Seeds::from_environment(5).unwrap().iter() {
-        assert_clean(&chaos("chaos", &links), seed);
-        assert_clean(&chaos("power-loss", &power), seed);
+    for seed in SeedRange::from_env(5).unwrap().iter() {
+        assert_no_violation(&with_nemesis("chaos", &links), seed);
+        assert_no_violation(&with_nemesis("power-loss", &power), seed);
     }
 }
 
 #[test]
-fn two_swaps_of_one_value_may_both_be_acknowledged() {
+fn conflicting_cas_operations_can_both_succeed() {
     let scenario = load("concurrent-cas").unwrap();
     for seed in 0..5 {
-        let run = run(&scenario, System::QUORUM, seed, &Options::default()).unwrap();
+        let run = run(&scenario, System::QUORUM, seed, &RunOptions::default()).unwrap();
         assert!(run.outcome.violates(CheckName::Linearizability), "seed {seed}");
     }
 }
 
 #[test]
-fn a_seed_determines_a_run() {
-    let scenario = chaos("chaos", &["partition", "kill"]);
-    let digest = || run(&scenario, System::QUORUM, 3, &Options::default()).unwrap().outcome.digest;
+fn runs_are_deterministic() {
+    let scenario = with_nemesis("chaos", &["partition", "kill"]);
+    let digest = || run(&scenario, System::QUORUM, 3, &RunOptions::default()).unwrap().outcome.digest;
     assert_eq!(digest(), digest());
 }
 
-/// A nemesis draws faults on leaders and members, which this system has not. They do nothing, and say nothing against the others.
+/// The nemesis generates leader and membership faults, which do not apply to this system. They have no effect and must
+/// not invalidate the other faults.
 #[test]
-fn a_run_counts_if_only_some_of_the_drawn_faults_could_not_act() {
-    let ran = |scenario: &Scenario| run(scenario, System::QUORUM, 3, &Options::default()).unwrap();
+fn run_is_conclusive_if_some_generated_faults_take_effect() {
+    let run_scenario = |scenario: &Scenario| run(scenario, System::QUORUM, 3, &RunOptions::default()).unwrap();
     let mut scenario = load("registers").unwrap();
     scenario.nemesis.as_mut().unwrap().kinds.push("membership".to_owned());
-    let run = ran(&scenario);
-    assert!(run.plan.faults().iter().any(|fault| fault.kind.names(TargetRole::Leader)), "it draws one on a leader");
+    let run = run_scenario(&scenario);
+    assert!(
+        run.plan.faults().iter().any(|fault| fault.kind.targets_role(TargetRole::Leader)),
+        "expected a fault on the leader"
+    );
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
-    assert_eq!(ran(&run.recording()).outcome.verdict, Verdict::Pass, "recorded");
+    assert_eq!(run_scenario(&run.to_recording()).outcome.verdict, Verdict::Pass, "replay of the recording");
 
     let named = Isolate { target: Target("@leader".to_owned()), from_clients: false };
     let harmless = Fault {
@@ -93,32 +97,34 @@ fn a_run_counts_if_only_some_of_the_drawn_faults_could_not_act() {
         when: None,
     };
     assert_eq!(
-        ran(&Scenario { faults: vec![harmless], ..scenario.clone() }).outcome.verdict,
+        run_scenario(&Scenario { faults: vec![harmless], ..scenario.clone() }).outcome.verdict,
         Verdict::Pass,
-        "n1 is there"
+        "n1 exists"
     );
     let faults = vec![Fault { at_ms: 2000, for_ms: Some(500), kind: named.into(), when: None }];
     assert_eq!(
-        ran(&Scenario { faults, ..scenario.clone() }).outcome.verdict,
+        run_scenario(&Scenario { faults, ..scenario.clone() }).outcome.verdict,
         Verdict::Inconclusive,
-        "it was asked for"
+        "an explicitly scheduled fault had no effect"
     );
 
     scenario.nemesis.as_mut().unwrap().kinds = vec!["membership".to_owned()];
-    assert_eq!(ran(&scenario).outcome.verdict, Verdict::Inconclusive, "nothing could act");
+    assert_eq!(run_scenario(&scenario).outcome.verdict, Verdict::Inconclusive, "no fault could take effect");
 }
 
-/// A read that returns what it found at a minority, as Cassandra may be told to (CASSANDRA-14635). In these runs no client reads an
-/// older value afterwards.
+/// A read returns a value found on only a minority without waiting for read repair, as Cassandra can be configured to
+/// (CASSANDRA-14635). In these runs no client later reads an older value.
 #[test]
-fn a_read_that_awaits_no_repair_is_noticed_before_it_does_harm() {
+fn non_blocking_read_repair_is_detected_before_a_stale_read() {
     let scenario = load("registers").unwrap();
     let failed = |awaits_repair, seed| {
-        let deployment = deployment(&scenario, &plan(&scenario, seed));
-        let cluster: Box<dyn Cluster> = Box::new(QuorumCluster::with_rules(&deployment, Rules { awaits_repair }));
-        let subject = Subject { name: "quorum".to_owned(), cluster: cluster.into(), object: None };
-        run_subject(&scenario, &subject, seed, &Options::default()).unwrap().outcome.failed_checks()
+        let deployment = build_deployment(&scenario, &build_plan(&scenario, seed));
+        let cluster: Box<dyn Cluster> = Box::new(QuorumCluster::with_rules(&deployment, QuorumRules { awaits_repair }));
+        let subject = RunTarget { name: "quorum".to_owned(), cluster: cluster.into(), checker: None };
+        run_target(&scenario, &subject, seed, &RunOptions::default()).unwrap().outcome.failed_checks()
     };
-    let seed = (0..10).find(|seed| failed(false, *seed) == ["version_quorum"]).expect("one of ten seeds shows it");
+    let seed = (0..10)
+        .find(|seed| failed(false, *seed) == ["version_quorum"])
+        .expect("one of ten seeds should expose the bug");
     assert!(failed(true, seed).is_empty());
 }

@@ -1,23 +1,23 @@
-//! What openraft calls the parts of a node's state ([`crate::systems::storage::durable`]).
+//! The node state of [`crate::systems::storage::durable`], instantiated with openraft's types.
 
-use super::types::{self, Entry, NodeId, Types, host_id};
-use crate::systems::storage::durable::{self, Engine, Payload};
+use super::types::{self, Entry, NodeId, TypeConfig, host_id};
+use crate::systems::storage::durable::{self, EngineTypes, LogPayload};
 use crate::trace::{HostId, LogPosition};
 use openraft::{EmptyNode, EntryPayload, LogId, Snapshot, SnapshotMeta, StoredMembership, Vote};
 use std::io::Cursor;
 
-/// What a node's disk holds beside the state machine.
-pub type Disk = durable::Disk<Types>;
+/// A node's persistent state other than the state machine.
+pub type RaftDurableLog = durable::DurableLog<TypeConfig>;
 /// A snapshot on disk.
-pub type StoredSnapshot = durable::StoredSnapshot<Types>;
-/// The state machine.
-pub type Machine = durable::Machine<Types>;
-/// One change of a node's durable state.
-pub type Change = durable::Change<Types>;
-/// The changes that applying some entries made.
-pub type Effects = durable::Effects<Types>;
+pub type StoredSnapshot = durable::StoredSnapshot<TypeConfig>;
+/// The applied state of the state machine.
+pub type RaftAppliedState = durable::AppliedState<TypeConfig>;
+/// A change to a node's durable state.
+pub type RaftStateChange = durable::StateChange<TypeConfig>;
+/// The state changes that result from applying a batch of entries.
+pub type RaftApplyEffects = durable::ApplyEffects<TypeConfig>;
 
-impl Engine for Types {
+impl EngineTypes for TypeConfig {
     const FORMAT: &'static str = "schism raft storage 1";
     type Vote = Vote<NodeId>;
     type Position = LogId<NodeId>;
@@ -33,47 +33,49 @@ impl Engine for Types {
         entry.log_id
     }
 
-    fn traced(position: &LogId<NodeId>) -> LogPosition {
-        types::position(position)
+    fn trace_position(position: &LogId<NodeId>) -> LogPosition {
+        types::log_position(position)
     }
 
-    fn voted(vote: &Vote<NodeId>) -> (u64, HostId) {
+    fn term_and_candidate(vote: &Vote<NodeId>) -> (u64, HostId) {
         (vote.leader_id.term, host_id(vote.leader_id.node_id))
     }
 
-    fn payload(entry: Entry) -> Payload<Types> {
+    fn payload(entry: Entry) -> LogPayload<TypeConfig> {
         match entry.payload {
-            EntryPayload::Blank => Payload::Blank,
-            EntryPayload::Normal(command) => Payload::Command(command),
-            EntryPayload::Membership(members) => Payload::Members(StoredMembership::new(Some(entry.log_id), members)),
+            EntryPayload::Blank => LogPayload::Blank,
+            EntryPayload::Normal(command) => LogPayload::Command(command),
+            EntryPayload::Membership(members) => {
+                LogPayload::Members(StoredMembership::new(Some(entry.log_id), members))
+            }
         }
     }
 
-    fn meta(applied: Option<LogId<NodeId>>, members: &Self::Members) -> Self::SnapshotMeta {
+    fn snapshot_meta(applied: Option<LogId<NodeId>>, members: &Self::Members) -> Self::SnapshotMeta {
         let snapshot_id = applied.map_or_else(String::new, |log_id| log_id.to_string());
         SnapshotMeta { last_log_id: applied, last_membership: members.clone(), snapshot_id }
     }
 }
 
-/// What a process of a leader left to the next one, which goes on leading in the same term.
+/// The state of a leader before it restarted. After the restart it continues to lead in the same term.
 #[derive(Debug, Clone, Copy)]
-pub struct Led {
-    /// The term.
+pub struct PriorLeadership {
+    /// The term in which the node was leader.
     pub term: u64,
-    /// The last index of the log. Nothing beyond it was acknowledged.
-    pub last: u64,
+    /// The last log index. No later entry was acknowledged.
+    pub last_index: u64,
 }
 
-impl Disk {
-    /// Whether `node`, whose disk this is, led when its process ended.
-    pub fn led(&self, node: NodeId) -> Option<Led> {
+impl RaftDurableLog {
+    /// Returns the term and last index if `node`, the owner of this state, was leader when its process ended.
+    pub fn prior_leadership(&self, node: NodeId) -> Option<PriorLeadership> {
         let vote = self.vote.filter(|vote| vote.committed && vote.leader_id.node_id == node)?;
-        Some(Led { term: vote.leader_id.term, last: self.last()?.index })
+        Some(PriorLeadership { term: vote.leader_id.term, last_index: self.last_position()?.index })
     }
 }
 
-impl From<StoredSnapshot> for Snapshot<Types> {
-    fn from(stored: StoredSnapshot) -> Snapshot<Types> {
+impl From<StoredSnapshot> for Snapshot<TypeConfig> {
+    fn from(stored: StoredSnapshot) -> Snapshot<TypeConfig> {
         Snapshot { meta: stored.meta, snapshot: Box::new(Cursor::new(stored.data)) }
     }
 }

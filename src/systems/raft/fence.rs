@@ -13,9 +13,9 @@
 //! A node saves its new vote before it changes its log. So the exact remedy is a comparison before entries are sent:
 //! the vote under which they are sent must equal the vote that this node has saved.
 
-use super::durable::Disk;
+use super::durable::RaftDurableLog;
 use super::network::RpcResult;
-use super::types::{NodeId, Types};
+use super::types::{NodeId, TypeConfig};
 use crate::host::lock;
 use openraft::EmptyNode;
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError};
@@ -26,43 +26,43 @@ use openraft::raft::{
 };
 use std::sync::{Arc, Mutex};
 
-/// A `RaftNetworkFactory`, or a `RaftNetwork` that it made, behind the fence.
-pub struct Fenced<N> {
+/// A `RaftNetworkFactory` or `RaftNetwork` that stops replicating once its leader is deposed.
+pub struct FencedNetwork<N> {
     inner: N,
-    /// Where this node saves its vote.
-    disk: Arc<Mutex<Disk>>,
+    /// The state that holds this node's saved vote.
+    disk: Arc<Mutex<RaftDurableLog>>,
 }
 
-impl<N> Fenced<N> {
-    /// Lets an RPC through only while the vote on this disk is the vote under which the RPC is sent.
-    pub fn new(inner: N, disk: Arc<Mutex<Disk>>) -> Fenced<N> {
-        Fenced { inner, disk }
+impl<N> FencedNetwork<N> {
+    /// Wraps `inner` so that entries are sent only while their vote equals the vote saved in `disk`.
+    pub fn new(inner: N, disk: Arc<Mutex<RaftDurableLog>>) -> FencedNetwork<N> {
+        FencedNetwork { inner, disk }
     }
 }
 
-/// The error of a deposed leader: this node has saved a newer vote than the one under which it was to send entries.
+/// The error returned when this node has saved a newer vote than the one in the request.
 #[derive(Debug, thiserror::Error)]
-#[error("this node no longer leads")]
+#[error("this node is no longer the leader")]
 struct Deposed;
 
-impl<F: RaftNetworkFactory<Types>> RaftNetworkFactory<Types> for Fenced<F> {
-    type Network = Fenced<F::Network>;
+impl<F: RaftNetworkFactory<TypeConfig>> RaftNetworkFactory<TypeConfig> for FencedNetwork<F> {
+    type Network = FencedNetwork<F::Network>;
 
-    async fn new_client(&mut self, target: NodeId, node: &EmptyNode) -> Fenced<F::Network> {
-        Fenced::new(self.inner.new_client(target, node).await, self.disk.clone())
+    async fn new_client(&mut self, target: NodeId, node: &EmptyNode) -> FencedNetwork<F::Network> {
+        FencedNetwork::new(self.inner.new_client(target, node).await, self.disk.clone())
     }
 }
 
-impl<N: RaftNetwork<Types>> RaftNetwork<Types> for Fenced<N> {
-    // openraft moves this future several times, and waits for it in tasks as large as it is.
+impl<N: RaftNetwork<TypeConfig>> RaftNetwork<TypeConfig> for FencedNetwork<N> {
+    // Boxed because openraft moves this future several times and embeds it in its tasks.
     fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> impl Future<Output = RpcResult<AppendEntriesResponse<NodeId>, RaftError<NodeId>>> {
         Box::pin(async move {
-            // The entries were read before this check. If the saved vote is still the leader's own now, it was so then, and
-            // the log was the leader's own too.
+            // The entries were read before this check. If the saved vote is still this leader's, it also was when they
+            // were read, so they come from this leader's log.
             if lock(&self.disk).vote != Some(rpc.vote) {
                 return Err(RPCError::Network(NetworkError::new(&Deposed)));
             }
@@ -72,7 +72,7 @@ impl<N: RaftNetwork<Types>> RaftNetwork<Types> for Fenced<N> {
 
     async fn install_snapshot(
         &mut self,
-        rpc: InstallSnapshotRequest<Types>,
+        rpc: InstallSnapshotRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>> {
         self.inner.install_snapshot(rpc, option).await

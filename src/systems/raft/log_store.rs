@@ -1,19 +1,19 @@
-//! The log, the vote and the snapshot of a node: read from memory, made durable through a [`WriteQueue`].
+//! A node's log, vote and snapshot. Reads are served from memory, and writes are made durable through a [`WriteQueue`].
 //!
-//! Without a queue (the system `raft-memory`) the state in memory outlives the process, as if every completed write
-//! were synced. With a queue it is read back from the disk at each start.
+//! Without a queue (the `raft-memory` system), the in-memory state survives restarts, as if every completed write were
+//! synced. With a queue, the state is reloaded from disk on each start.
 //!
 //! # The committed index
 //!
 //! openraft's storage contract (`RaftLogStorage::save_committed`) allows three designs: the state machine is durable
-//! when `apply` returns; or the committed log id is durable; or the application takes care with reads after a restart.
-//! This store does the last. The committed log id goes to the disk with the next commit, whenever that is, so that a node
-//! which starts again may know too little of it. That matters to one node only: a leader that goes on in its term, as openraft
-//! 0.9 lets it. It answers no read before it has applied all of the log that it found
-//! ([`Service`](super::service::Service)), which has everything that was acknowledged.
+//! when `apply` returns; the committed log ID is durable; or the application guards reads after a restart. This store
+//! uses the third. The committed log ID is written with the next database commit, so it may be stale after a restart.
+//! This matters only for a leader that resumes its term, which openraft 0.9 allows. Such a leader serves no reads until
+//! it has applied its entire recovered log ([`Service`](super::service::RaftClientService)), which contains every
+//! acknowledged entry.
 
-use super::durable::{Change, Disk};
-use super::types::{Entry, NodeId, StorageError, Types};
+use super::durable::{RaftDurableLog, RaftStateChange};
+use super::types::{Entry, NodeId, StorageError, TypeConfig};
 use crate::host::lock;
 use crate::systems::storage::write_queue::WriteQueue;
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
@@ -23,22 +23,22 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
 
-/// openraft's log storage on a [`Disk`].
+/// An implementation of openraft's log storage on a [`RaftDurableLog`].
 #[derive(Clone)]
 pub struct LogStore {
-    disk: Arc<Mutex<Disk>>,
-    queue: Option<WriteQueue<Change>>,
+    disk: Arc<Mutex<RaftDurableLog>>,
+    queue: Option<WriteQueue<RaftStateChange>>,
 }
 
 impl LogStore {
-    /// A log store on this disk. Without a queue it is kept in memory only.
-    pub fn new(disk: Arc<Mutex<Disk>>, queue: Option<WriteQueue<Change>>) -> LogStore {
+    /// Creates a log store on `disk`. Without a queue, the state is kept in memory only.
+    pub fn new(disk: Arc<Mutex<RaftDurableLog>>, queue: Option<WriteQueue<RaftStateChange>>) -> LogStore {
         LogStore { disk, queue }
     }
 
-    fn change(&self, change: impl FnOnce() -> Change) {
+    fn enqueue(&self, change: impl FnOnce() -> RaftStateChange) {
         if let Some(queue) = &self.queue {
-            queue.change(change());
+            queue.push(change());
         }
     }
 
@@ -51,7 +51,7 @@ impl LogStore {
     }
 }
 
-impl RaftLogReader<Types> for LogStore {
+impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -60,10 +60,10 @@ impl RaftLogReader<Types> for LogStore {
     }
 }
 
-impl RaftLogStorage<Types> for LogStore {
+impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = LogStore;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, StorageError> {
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
         let disk = lock(&self.disk);
         let last = disk.log.last_key_value().map(|(_, entry)| entry.log_id);
         Ok(LogState { last_purged_log_id: disk.purged, last_log_id: last.or(disk.purged) })
@@ -75,9 +75,9 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote<NodeId>) -> Result<(), StorageError> {
         lock(&self.disk).vote = Some(*vote);
-        self.change(|| Change::Vote(*vote));
-        // A vote must be durable before it is answered: a node that forgot its vote could vote twice in one term, and
-        // the term could get two leaders (Raft paper, section 5.2).
+        self.enqueue(|| RaftStateChange::Vote(*vote));
+        // A vote must be durable before the node responds. A node that forgot its vote could vote twice in one term,
+        // which could elect two leaders (Raft paper, section 5.2).
         Ok(self.flushed().await.map_err(|error| StorageIOError::write_vote(&error))?)
     }
 
@@ -87,8 +87,8 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId<NodeId>>) -> Result<(), StorageError> {
         lock(&self.disk).committed = committed;
-        self.change(|| Change::Committed(committed));
-        // Nobody waits until this is durable: see the module's header.
+        self.enqueue(|| RaftStateChange::Committed(committed));
+        // Deliberately not flushed; see the module documentation.
         Ok(())
     }
 
@@ -96,21 +96,21 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(lock(&self.disk).committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<Types>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        self.change(|| Change::Append(entries.clone()));
+        self.enqueue(|| RaftStateChange::Append(entries.clone()));
         lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        // openraft 0.9 waits for this callback before it goes on, so waiting here costs nothing. A wrapper around this
-        // store (see `observe`) thus records an entry only once it is durable: an entry that a power loss took before
-        // that was never in the log.
+        // openraft 0.9 waits for this callback before it continues, so waiting here costs nothing. It also means that a
+        // wrapper (see `observe`) records an entry only once it is durable: an entry lost to an earlier power loss was
+        // never in the log.
         let flushed = self.flushed().await;
-        let refused = flushed.as_ref().err().map(StorageIOError::write_logs);
+        let write_error = flushed.as_ref().err().map(StorageIOError::write_logs);
         callback.log_io_completed(flushed);
-        match refused {
+        match write_error {
             None => Ok(()),
             Some(error) => Err(error.into()),
         }
@@ -118,7 +118,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn truncate(&mut self, log_id: LogId<NodeId>) -> Result<(), StorageError> {
         lock(&self.disk).log.split_off(&log_id.index);
-        self.change(|| Change::Truncate(log_id.index));
+        self.enqueue(|| RaftStateChange::Truncate(log_id.index));
         Ok(())
     }
 
@@ -128,7 +128,7 @@ impl RaftLogStorage<Types> for LogStore {
             disk.log = disk.log.split_off(&(log_id.index + 1));
             disk.purged = Some(log_id);
         }
-        self.change(|| Change::Purge(log_id));
+        self.enqueue(|| RaftStateChange::Purge(log_id));
         Ok(())
     }
 }

@@ -1,31 +1,31 @@
-//! The replicated store on openraft.
+//! A replicated key-value store built on openraft.
 //!
-//! From the outside in:
+//! The store consists of these modules:
 //!
-//! * [`node`]: how a node is put together, and which requests it answers.
-//! * [`service`]: the client protocol. [`members`]: the administrator's.
+//! * [`node`]: node startup and request dispatch.
+//! * [`service`]: the client protocol. [`membership`]: membership changes.
 //! * [`network`]: RPCs over the host's transport. [`fence`]: keeps a deposed leader from replicating.
-//! * [`durable`]: what openraft calls the parts of a node's state. [`log_store`], [`state_machine`]: the same behind openraft's storage
-//!   traits.
-//! * [`sessions`]: which commands a process has appended.
-//! * [`types`], [`runtime`]: openraft's type parameters; time, tasks and randomness from the host.
+//! * [`durable`]: openraft's types for the persistent state. [`log_store`], [`state_machine`]: openraft's storage
+//!   traits, implemented on that state.
+//! * [`sessions`]: tracks the commands that a process has appended.
+//! * [`types`], [`runtime`]: openraft's type parameters, and time, tasks and randomness from the host.
 //!
-//! For your own openraft application, which changes its type parameters and nothing else: [`runtime`], and
+//! To test your own openraft application, change only its type parameters. Use [`runtime`] and these wrappers:
 //!
-//! * [`observe`]: wrappers that record what Raft does to its storage, through an [observer](crate::systems::observer).
-//! * [`chaos`]: faults around any `RaftNetwork`.
-//! * [`faulty`]: faults around any `RaftLogStorage`.
+//! * [`observe`]: records Raft's storage calls through an [observer](crate::systems::observer).
+//! * [`faulty_network`]: injects network faults into any `RaftNetwork`.
+//! * [`faulty_log`]: injects disk faults into any `RaftLogStorage`.
 
-pub mod chaos;
 #[doc(hidden)]
 pub mod durable;
-pub mod faulty;
+pub mod faulty_log;
+pub mod faulty_network;
 #[doc(hidden)]
 pub mod fence;
 #[doc(hidden)]
 pub mod log_store;
 #[doc(hidden)]
-pub mod members;
+pub mod membership;
 #[doc(hidden)]
 pub mod network;
 #[doc(hidden)]
@@ -42,44 +42,44 @@ pub mod state_machine;
 pub mod types;
 
 use super::protocol;
-use super::storage::durable::{LAG_FOR_SNAPSHOT, LOGS_KEPT, LOGS_PER_SNAPSHOT};
-use super::storage::process;
-use super::{Capabilities, Cluster, Deployment, Process, Reconfiguration, Reconfiguring};
+use super::storage::durable::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
+use super::storage::supervisor;
+use super::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemCapabilities};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
-use node::{Medium, Remains, Setup};
+use node::{PersistentState, RaftClusterConfig, StorageMedium};
 use openraft::{Config, EmptyNode, SnapshotPolicy};
-use service::Reads;
+use service::ReadMode;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use types::node_id;
 
-/// The choices that make one of the Raft systems.
+/// The options that distinguish the Raft systems from each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Design {
-    /// Where nodes keep their state.
-    pub medium: Medium,
-    /// What a node does before it answers a read.
-    pub reads: Reads,
+pub struct RaftVariant {
+    /// The storage medium for node state.
+    pub medium: StorageMedium,
+    /// The method used to serve reads.
+    pub read_mode: ReadMode,
 }
 
 /// A Raft cluster.
 pub struct RaftCluster {
-    /// What all nodes share.
-    pub setup: Rc<Setup>,
-    /// What outlives the process of each node.
-    pub nodes: BTreeMap<HostId, Remains>,
+    /// The configuration shared by all nodes.
+    pub config: Rc<RaftClusterConfig>,
+    /// The state of each node that survives restarts.
+    pub nodes: BTreeMap<HostId, PersistentState>,
 }
 
 impl RaftCluster {
-    /// A fresh cluster with all nodes of `deployment` as voters.
+    /// Creates a cluster in which all nodes of `deployment` are voters.
     ///
     /// # Panics
-    /// If the deployment's time-outs are no valid Raft configuration. Scenarios are validated before, so theirs are.
-    pub fn new(deployment: &Deployment, design: Design) -> RaftCluster {
+    /// Panics if the deployment's timeouts are not a valid Raft configuration. Scenario validation rules this out.
+    pub fn new(deployment: &Deployment, variant: RaftVariant) -> RaftCluster {
         let millis = |span: Duration| span.as_millis() as u64;
         let config = Config {
             cluster_name: "schism".to_owned(),
@@ -87,42 +87,42 @@ impl RaftCluster {
             election_timeout_min: millis(deployment.election.0),
             election_timeout_max: millis(deployment.election.1),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
-            max_in_snapshot_log_to_keep: deployment.kept_entries.unwrap_or(LOGS_KEPT),
-            replication_lag_threshold: LAG_FOR_SNAPSHOT,
+            max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+            replication_lag_threshold: SNAPSHOT_LAG_THRESHOLD,
             purge_batch_size: 1,
             install_snapshot_timeout: millis(deployment.election.0),
             ..Config::default()
         };
-        let config = Arc::new(config.validate().expect("scenario time-outs are validated"));
+        let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
         let members = deployment.nodes().map(|node| (node_id(node), EmptyNode {})).collect();
-        let Design { medium, reads } = design;
+        let RaftVariant { medium, read_mode } = variant;
         RaftCluster {
-            setup: Rc::new(Setup { config, members, medium, reads }),
-            nodes: deployment.nodes().map(|node| (node, Remains::default())).collect(),
+            config: Rc::new(RaftClusterConfig { config, members, medium, read_mode }),
+            nodes: deployment.nodes().map(|node| (node, PersistentState::default())).collect(),
         }
     }
 }
 
 impl Cluster for RaftCluster {
-    fn process(&self, host: Host) -> Process {
-        let (setup, remains) = (self.setup.clone(), self.nodes[&host.id()].clone());
-        Box::pin(process::supervise(host, async move |host: &Host| node::start(&setup, host, &remains).await))
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let (setup, persistent) = (self.config.clone(), self.nodes[&host.id()].clone());
+        Box::pin(supervisor::supervise(host, async move |host: &Host| node::start(&setup, host, &persistent).await))
     }
 
     fn replicates_log(&self) -> bool {
         true
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { disks: self.setup.medium == Medium::Disk, ..Capabilities::ALL }
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities { disks: self.config.medium == StorageMedium::Disk, ..SystemCapabilities::ALL }
     }
 
-    fn state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         let machine = lock(&self.nodes[&node].machine).clone();
         Some(machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone()))
     }
 
-    fn reconfigure<'a>(&'a self, request: Reconfiguration<'a>) -> Option<Reconfiguring<'a>> {
-        Some(protocol::reconfigure(request))
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        Some(protocol::send_reconfigure(request))
     }
 }

@@ -1,9 +1,9 @@
 //! Raft's RPCs over the host's transport, encoded with postcard in both directions.
 
-use super::types::{NodeId, Raft, Types, host_id};
+use super::types::{NodeId, Raft, TypeConfig, host_id};
 use crate::host::Host;
-use crate::host::transport::{CallError, Incoming};
-use crate::systems::message::{decode, encode};
+use crate::host::transport::{CallError, IncomingRequest};
+use crate::systems::codec::{decode, encode};
 use crate::trace::{HostId, MessageKind};
 use openraft::EmptyNode;
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
@@ -16,62 +16,64 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
-/// openraft's pause before it calls an unreachable node again.
+/// The delay before openraft retries an unreachable node.
 pub const BACKOFF: Duration = Duration::from_millis(200);
 
-/// The result of an RPC: the peer's answer, or the reason why there is none.
+/// The result of an RPC: the peer's response or an error.
 pub type RpcResult<T, E> = Result<T, RPCError<NodeId, EmptyNode, E>>;
 
-/// Makes the client for each peer.
-pub struct Network {
+/// A factory that creates an RPC client for each peer.
+pub struct HostNetworkFactory {
     host: Host,
 }
 
-impl Network {
-    /// Calls from `host`.
-    pub fn new(host: Host) -> Network {
-        Network { host }
+impl HostNetworkFactory {
+    /// Creates a factory whose clients send from `host`.
+    pub fn new(host: Host) -> HostNetworkFactory {
+        HostNetworkFactory { host }
     }
 }
 
-impl RaftNetworkFactory<Types> for Network {
-    type Network = Peer;
+impl RaftNetworkFactory<TypeConfig> for HostNetworkFactory {
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> Peer {
-        Peer { host: self.host.clone(), target: host_id(target) }
+    async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> PeerClient {
+        PeerClient { host: self.host.clone(), target: host_id(target) }
     }
 }
 
-/// Calls to one peer. Calls may overlap: openraft replicates and requests votes at the same time.
-pub struct Peer {
+/// An RPC client for one peer. Calls may overlap, because openraft replicates and requests votes concurrently.
+pub struct PeerClient {
     host: Host,
     target: HostId,
 }
 
-impl Peer {
+impl PeerClient {
     async fn call<Q, T, E>(&self, kind: MessageKind, request: Q, option: RPCOption) -> RpcResult<T, E>
     where
         Q: Serialize,
         T: DeserializeOwned,
         E: std::error::Error + DeserializeOwned,
     {
-        // openraft drops this future at the hard limit. Ending at the soft limit lets the transport count the missed
-        // deadline.
+        // openraft drops this future at the hard TTL. Using the soft TTL lets the transport record the timeout.
         let deadline = option.soft_ttl();
         let reply = self.host.transport().call(self.target, kind, encode(&request), deadline, None).await;
-        answer_in(reply, self.target)
+        decode_reply(reply, self.target)
     }
 }
 
-/// Decodes the answer that `peer` put into a reply.
-#[expect(clippy::result_large_err, reason = "the error is openraft's")]
-pub fn answer_in<T, E>(reply: Result<Vec<u8>, CallError>, peer: HostId) -> RpcResult<T, E>
+/// Decodes the RPC result in a reply from `peer`.
+///
+/// # Errors
+/// Returns an error if the call failed, the reply cannot be decoded, or the peer returned an error.
+#[expect(clippy::result_large_err, reason = "the error type is defined by openraft")]
+pub fn decode_reply<T, E>(reply: Result<Vec<u8>, CallError>, peer: HostId) -> RpcResult<T, E>
 where
     T: DeserializeOwned,
     E: std::error::Error + DeserializeOwned,
 {
     let bytes = reply.map_err(|error| match error {
-        // openraft pauses before it calls an unreachable peer again. A lost message should be sent again at once, so
+        // openraft backs off before it retries an unreachable peer. A lost message should be retried immediately, so
         // only a request that was never sent counts as unreachable.
         CallError::NotSent => RPCError::Unreachable(Unreachable::new(&error)),
         CallError::Deadline | CallError::Broken => RPCError::Network(NetworkError::new(&error)),
@@ -81,10 +83,10 @@ where
     result.map_err(|error| RPCError::RemoteError(RemoteError::new(u64::from(peer.0), error)))
 }
 
-impl RaftNetwork<Types> for Peer {
+impl RaftNetwork<TypeConfig> for PeerClient {
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<AppendEntriesResponse<NodeId>, RaftError<NodeId>> {
         self.call(MessageKind::AppendEntries, rpc, option).await
@@ -92,7 +94,7 @@ impl RaftNetwork<Types> for Peer {
 
     async fn install_snapshot(
         &mut self,
-        rpc: InstallSnapshotRequest<Types>,
+        rpc: InstallSnapshotRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>> {
         self.call(MessageKind::InstallSnapshot, rpc, option).await
@@ -111,8 +113,9 @@ impl RaftNetwork<Types> for Peer {
     }
 }
 
-/// Hands a peer's RPC to the Raft node; `None` when it is not one of Raft's RPCs or cannot be decoded.
-pub async fn answer(raft: &Raft, incoming: &Incoming) -> Option<Vec<u8>> {
+/// Passes a peer's RPC to the Raft node and returns the encoded response. Returns `None` if the message is not a Raft
+/// RPC or cannot be decoded.
+pub async fn handle_rpc(raft: &Raft, incoming: &IncomingRequest) -> Option<Vec<u8>> {
     let payload = &incoming.payload;
     match incoming.kind {
         MessageKind::AppendEntries => Some(encode(&Box::pin(raft.append_entries(decode(payload)?)).await)),

@@ -1,20 +1,20 @@
-//! One node: how it starts from its disk, and which requests it answers.
+//! Startup and request dispatch of a Raft node.
 
-use super::durable::{Change, Disk, Machine};
-use super::fence::Fenced;
+use super::durable::{RaftAppliedState, RaftDurableLog, RaftStateChange};
+use super::fence::FencedNetwork;
 use super::log_store::LogStore;
-use super::network::Network;
-use super::observe::{ObservedLog, ObservedMachine};
-use super::service::{Reads, Service};
+use super::network::HostNetworkFactory;
+use super::observe::{ObservedLog, ObservedStateMachine};
+use super::service::{RaftClientService, ReadMode};
 use super::sessions::AppendedCommands;
-use super::state_machine::{StateMachine, restore};
-use super::types::{NodeId, Raft, Types, node_id};
-use super::{members, network};
-use crate::host::transport::Incoming;
+use super::state_machine::{KvStateMachine, restore};
+use super::types::{NodeId, Raft, TypeConfig, node_id};
+use super::{membership, network};
+use crate::host::transport::IncomingRequest;
 use crate::host::{Host, lock};
-use crate::systems::storage::survey::survey;
+use crate::systems::storage::durability_probe::durability_probe;
 use crate::systems::storage::write_queue::WriteQueue;
-use crate::systems::storage::{layout, process};
+use crate::systems::storage::{layout, supervisor};
 use crate::trace::MessageKind;
 use openraft::network::RaftNetworkFactory;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
@@ -24,111 +24,117 @@ use std::error::Error;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-/// Where nodes keep their state.
+/// The storage medium for node state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Medium {
+pub enum StorageMedium {
     /// A database on the host's disk. A write is durable before it is acknowledged.
     #[default]
     Disk,
-    /// Memory that outlives the process. Beside `Disk` it shows what storage costs.
+    /// Memory that survives restarts. A baseline for measuring the cost of `Disk`.
     Memory,
 }
 
-/// The settings that all nodes of a cluster share.
-pub struct Setup {
+/// The configuration shared by all nodes of a cluster.
+pub struct RaftClusterConfig {
     /// openraft's configuration.
     pub config: Arc<Config>,
-    /// The nodes that found the cluster, all voters.
+    /// The initial members, all of which are voters.
     pub members: BTreeMap<NodeId, EmptyNode>,
-    /// Where nodes keep their state.
-    pub medium: Medium,
-    /// What a node does before it answers a read.
-    pub reads: Reads,
+    /// The storage medium for node state.
+    pub medium: StorageMedium,
+    /// The method used to serve reads.
+    pub read_mode: ReadMode,
 }
 
-/// The state that outlives a node's processes.
+/// The state of a node that survives restarts.
 #[derive(Default, Clone)]
-pub struct Remains {
-    /// The node's state with [`Medium::Memory`].
-    pub memory: Arc<Mutex<Disk>>,
-    /// The state machine of the latest process, for reading a node's state from outside.
-    pub machine: Arc<Mutex<Option<Arc<Mutex<Machine>>>>>,
+pub struct PersistentState {
+    /// The node's state if the medium is [`StorageMedium::Memory`].
+    pub memory: Arc<Mutex<RaftDurableLog>>,
+    /// The state machine of the most recent process, for inspecting the node from outside.
+    pub machine: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
 }
 
-/// A running node.
-pub struct Node {
+/// A running Raft node.
+pub struct RaftNode {
     raft: Raft,
-    service: Service,
+    service: RaftClientService,
 }
 
 /// Starts a node from the state on its disk.
 ///
 /// # Errors
-/// When the storage cannot be opened or read, or Raft cannot start on it.
-pub async fn start(setup: &Setup, host: &Host, remains: &Remains) -> Result<Rc<Node>, Box<dyn Error>> {
+/// Returns an error if the storage cannot be opened or read, or if Raft fails to start.
+pub async fn start(
+    setup: &RaftClusterConfig,
+    host: &Host,
+    persistent: &PersistentState,
+) -> Result<Rc<RaftNode>, Box<dyn Error>> {
     let (disk, machine, queue) = match setup.medium {
-        Medium::Memory => (remains.memory.clone(), restore(&remains.memory)?, None),
-        Medium::Disk => {
-            let database = layout::open::<Types>(host.disk())?;
+        StorageMedium::Memory => (persistent.memory.clone(), restore(&persistent.memory)?, None),
+        StorageMedium::Disk => {
+            let database = layout::open::<TypeConfig>(host.disk())?;
             let (disk, machine) = layout::load(&database)?;
-            let queue: WriteQueue<Change> =
-                WriteQueue::new(host.clone(), database, layout::write).surveyed(survey(host));
+            let queue: WriteQueue<RaftStateChange> =
+                WriteQueue::new(host.clone(), database, layout::write).with_probe(durability_probe(host));
             (Arc::new(Mutex::new(disk)), machine, Some(queue))
         }
     };
-    let led = lock(&disk).led(node_id(host.id()));
+    let prior_leadership = lock(&disk).prior_leadership(node_id(host.id()));
     let log = LogStore::new(disk.clone(), queue.clone());
-    let machine = StateMachine::new(machine, disk.clone(), queue);
-    let store = machine.machine();
-    *lock(&remains.machine) = Some(store.clone());
-    let network = Fenced::new(Network::new(host.clone()), disk);
+    let machine = KvStateMachine::new(machine, disk.clone(), queue);
+    let store = machine.shared_state();
+    *lock(&persistent.machine) = Some(store.clone());
+    let network = FencedNetwork::new(HostNetworkFactory::new(host.clone()), disk);
     let appended = AppendedCommands::default();
-    let raft = join(setup, host, network, log, machine, appended.clone()).await?;
-    let service = Service::new(host.clone(), raft.clone(), store, appended, setup.reads, led);
-    Ok(Rc::new(Node::new(raft, service)))
+    let raft = start_raft(setup, host, network, log, machine, appended.clone()).await?;
+    let service =
+        RaftClientService::new(host.clone(), raft.clone(), store, appended, setup.read_mode, prior_leadership);
+    Ok(Rc::new(RaftNode::new(raft, service)))
 }
 
-/// Starts Raft on a network and a storage whose calls are recorded. The first node also founds the cluster.
+/// Starts Raft on the given network and storage, and records the storage calls. The first member also bootstraps the
+/// cluster.
 ///
 /// # Errors
-/// When Raft does not start.
-pub async fn join(
-    setup: &Setup,
+/// Returns an error if Raft fails to start or the cluster cannot be initialized.
+pub async fn start_raft(
+    setup: &RaftClusterConfig,
     host: &Host,
-    network: impl RaftNetworkFactory<Types>,
-    log: impl RaftLogStorage<Types>,
-    machine: impl RaftStateMachine<Types>,
+    network: impl RaftNetworkFactory<TypeConfig>,
+    log: impl RaftLogStorage<TypeConfig>,
+    machine: impl RaftStateMachine<TypeConfig>,
     appended: AppendedCommands,
 ) -> Result<Raft, Box<dyn Error>> {
     let id = node_id(host.id());
     let log = ObservedLog::new(log, host.clone(), appended.clone());
-    let machine = ObservedMachine::new(machine, host.clone(), appended);
+    let machine = ObservedStateMachine::new(machine, host.clone(), appended);
     let raft = Raft::new(id, setup.config.clone(), network, log, machine).await?;
-    // One node founds the cluster. The others learn of it when they receive its log.
+    // One node bootstraps the cluster. The others join when they receive its log.
     if setup.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
         raft.initialize(setup.members.clone()).await?;
     }
     Ok(raft)
 }
 
-impl Node {
-    /// A node made of these parts.
-    pub fn new(raft: Raft, service: Service) -> Node {
-        Node { raft, service }
+impl RaftNode {
+    /// Creates a node from a Raft instance and its client service.
+    pub fn new(raft: Raft, service: RaftClientService) -> RaftNode {
+        RaftNode { raft, service }
     }
 }
 
-impl process::Node for Node {
-    async fn answer(self: Rc<Self>, incoming: Incoming) -> Option<Vec<u8>> {
-        // openraft's futures have kilobytes, which would be copied wherever one that holds them is moved: each is boxed.
+impl supervisor::SupervisedNode for RaftNode {
+    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
+        // openraft's futures are kilobytes in size. Box them so that moving the enclosing future is cheap.
         match incoming.kind {
-            MessageKind::Request => self.service.answer(&incoming.payload).await,
-            MessageKind::Members => Box::pin(members::answer(&self.raft, &incoming.payload)).await,
-            _ => network::answer(&self.raft, &incoming).await,
+            MessageKind::Request => self.service.handle_request(&incoming.payload).await,
+            MessageKind::Members => Box::pin(membership::handle_request(&self.raft, &incoming.payload)).await,
+            _ => network::handle_rpc(&self.raft, &incoming).await,
         }
     }
 
-    /// Returns when openraft has stopped, as it does by itself when its storage fails.
+    /// Completes when openraft has stopped, which it does when its storage fails.
     async fn failed(&self) {
         let mut metrics = self.raft.metrics();
         while metrics.borrow_and_update().running_state.is_ok() {
@@ -138,8 +144,8 @@ impl process::Node for Node {
         }
     }
 
-    async fn ended(&self) {
-        // openraft has stopped by itself; this waits for its tasks to end.
+    async fn shutdown(&self) {
+        // openraft has already stopped; wait for its tasks to exit.
         let _ = self.raft.shutdown().await;
     }
 }

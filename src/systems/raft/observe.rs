@@ -1,17 +1,16 @@
-//! Records what Raft does to its storage, at the border between openraft and the store. The checks of Raft's invariants
-//! read these events.
+//! Wrappers that record openraft's storage calls as trace events, which the Raft invariant checks read.
 //!
-//! The wrappers are outside the store, so a buggy store cannot hide, and they see every call. openraft's metrics
-//! channel coalesces and would miss short leaderships. The wrappers fit the storage of any openraft application whose
-//! node ids are host ids (1 for `n1`) and whose snapshots are bytes in memory.
+//! The wrappers sit outside the store, so they see every call even if the store is buggy. openraft's metrics channel is
+//! unsuitable because it coalesces updates and would miss short leaderships. The wrappers work with any openraft
+//! application whose node IDs are host IDs (1 for `n1`) and whose snapshots are in-memory bytes.
 
-use super::types::{host_id, position};
+use super::types::{host_id, log_position};
 use crate::host::Host;
-use crate::kv::{Key, Tag};
+use crate::kv::{Key, RequestId};
 use crate::rng;
-use crate::systems::observer::{self, Members, Observer};
+use crate::systems::observer::{self, MembershipId, StorageObserver};
 use crate::trace::encoding::hash;
-use crate::trace::{LogPosition, What};
+use crate::trace::{EventKind, LogPosition};
 use openraft::entry::RaftPayload;
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::{
@@ -22,105 +21,112 @@ use std::fmt::Debug;
 use std::io::Cursor;
 use std::ops::RangeBounds;
 
-/// What an application can say about its entries. `()` says nothing.
-pub trait Commands<C: RaftTypeConfig>: Clone + Send + Sync + 'static {
-    /// An entry was appended to this node's log.
-    fn appended(&self, _entry: &C::Entry) {}
+/// Application-specific information about log entries. The implementation for `()` provides none.
+pub trait EntryInspector<C: RaftTypeConfig>: Clone + Send + Sync + 'static {
+    /// Called when an entry is appended to this node's log.
+    fn on_append(&self, _entry: &C::Entry) {}
 
-    /// The client's command that an entry carries, if it carries one.
-    fn command(&self, _entry: &C::Entry) -> Option<(Tag, Key)> {
+    /// Returns the request ID and key of the client command in `entry`, if any.
+    fn command(&self, _entry: &C::Entry) -> Option<(RequestId, Key)> {
         None
     }
 
-    /// Whether snapshots at one position are equal on every node, byte for byte.
-    fn compares_snapshots(&self) -> bool {
+    /// Returns `true` if snapshots at the same log position are byte-identical on every node.
+    fn has_deterministic_snapshots(&self) -> bool {
         false
     }
 
-    /// Whether applying the entry changed the store, according to its response.
+    /// Returns `true` if the response shows that applying the entry changed the store.
     fn took_effect(&self, _response: &C::R) -> bool {
         false
     }
 }
 
-impl<C: RaftTypeConfig> Commands<C> for () {}
+impl<C: RaftTypeConfig> EntryInspector<C> for () {}
 
-/// The command that an entry carries; none for blank entries and membership changes.
-fn carried<C: RaftTypeConfig>(commands: &impl Commands<C>, entry: &C::Entry) -> Option<(Tag, Key)> {
+/// Returns the client command in `entry`, or `None` for blank entries and membership changes.
+fn client_command<C: RaftTypeConfig>(inspector: &impl EntryInspector<C>, entry: &C::Entry) -> Option<(RequestId, Key)> {
     let is_internal = entry.is_blank() || entry.get_membership().is_some();
-    commands.command(entry).filter(|_| !is_internal)
+    inspector.command(entry).filter(|_| !is_internal)
 }
 
-/// Where an entry is in the log.
-fn at<E: RaftLogId<u64>>(entry: &E) -> LogPosition {
-    position(entry.get_log_id())
+fn entry_position<E: RaftLogId<u64>>(entry: &E) -> LogPosition {
+    log_position(entry.get_log_id())
 }
 
-fn voted(vote: &Vote<u64>) -> observer::Vote {
-    observer::Vote { term: vote.leader_id.term, candidate: host_id(vote.leader_id.node_id), committed: vote.committed }
+fn observed_vote(vote: &Vote<u64>) -> observer::ObservedVote {
+    observer::ObservedVote {
+        term: vote.leader_id.term,
+        candidate: host_id(vote.leader_id.node_id),
+        committed: vote.committed,
+    }
 }
 
-fn members<N: openraft::Node>(stored: &StoredMembership<u64, N>) -> Option<Members> {
-    stored.log_id().as_ref().map(|log_id| (position(log_id), hash(stored.membership())))
+fn observed_members<N: openraft::Node>(stored: &StoredMembership<u64, N>) -> Option<MembershipId> {
+    stored.log_id().as_ref().map(|log_id| (log_position(log_id), hash(stored.membership())))
 }
 
 /// A log storage whose calls are recorded.
 pub struct ObservedLog<L, W = ()> {
     inner: L,
-    observer: Observer,
-    commands: W,
+    observer: StorageObserver,
+    inspector: W,
 }
 
 impl<L, W> ObservedLog<L, W> {
-    /// Records the calls to `inner` at `host`.
-    pub fn new(inner: L, host: Host, commands: W) -> Self {
-        ObservedLog { inner, observer: Observer::new(host).starts(), commands }
+    /// Wraps `inner` and records its calls as events of `host`.
+    pub fn new(inner: L, host: Host, inspector: W) -> Self {
+        ObservedLog { inner, observer: StorageObserver::new(host).with_new_incarnation(), inspector }
     }
 }
 
-impl<C: RaftTypeConfig<NodeId = u64>, L: RaftLogReader<C>, W: Commands<C>> RaftLogReader<C> for ObservedLog<L, W> {
+impl<C: RaftTypeConfig<NodeId = u64>, L: RaftLogReader<C>, W: EntryInspector<C>> RaftLogReader<C>
+    for ObservedLog<L, W>
+{
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> Result<Vec<C::Entry>, StorageError<u64>> {
-        self.observer.reading(at, self.inner.try_get_log_entries(range)).await
+        self.observer.observe_read(entry_position, self.inner.try_get_log_entries(range)).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<C::Entry>, StorageError<u64>> {
-        self.observer.reading(at, self.inner.limited_get_log_entries(start, end)).await
+        self.observer.observe_read(entry_position, self.inner.limited_get_log_entries(start, end)).await
     }
 }
 
-impl<C: RaftTypeConfig<NodeId = u64>, L: RaftLogStorage<C>, W: Commands<C>> RaftLogStorage<C> for ObservedLog<L, W> {
+impl<C: RaftTypeConfig<NodeId = u64>, L: RaftLogStorage<C>, W: EntryInspector<C>> RaftLogStorage<C>
+    for ObservedLog<L, W>
+{
     type LogReader = ObservedLog<L::LogReader, W>;
 
     async fn get_log_state(&mut self) -> Result<LogState<C>, StorageError<u64>> {
         let state = self.inner.get_log_state().await?;
-        self.observer.found_log(state.last_log_id.as_ref().map(position));
+        self.observer.on_log_loaded(state.last_log_id.as_ref().map(log_position));
         Ok(state)
     }
 
     async fn get_log_reader(&mut self) -> Self::LogReader {
         let inner = self.inner.get_log_reader().await;
-        ObservedLog { inner, observer: self.observer.clone(), commands: self.commands.clone() }
+        ObservedLog { inner, observer: self.observer.clone(), inspector: self.inspector.clone() }
     }
 
     async fn save_vote(&mut self, vote: &Vote<u64>) -> Result<(), StorageError<u64>> {
         self.inner.save_vote(vote).await?;
-        self.observer.saved_vote(voted(vote));
+        self.observer.on_vote_saved(observed_vote(vote));
         Ok(())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote<u64>>, StorageError<u64>> {
         let vote = self.inner.read_vote().await?;
-        self.observer.read_vote(vote.as_ref().map(voted));
-        vote.iter().for_each(|vote| self.observer.resumes(voted(vote)));
+        self.observer.on_vote_read(vote.as_ref().map(observed_vote));
+        vote.iter().for_each(|vote| self.observer.on_vote_restored(observed_vote(vote)));
         Ok(vote)
     }
 
     async fn save_committed(&mut self, committed: Option<LogId<u64>>) -> Result<(), StorageError<u64>> {
         self.inner.save_committed(committed).await?;
-        committed.iter().for_each(|log_id| self.observer.committed(position(log_id)));
+        committed.iter().for_each(|log_id| self.observer.on_committed(log_position(log_id)));
         Ok(())
     }
 
@@ -134,86 +140,87 @@ impl<C: RaftTypeConfig<NodeId = u64>, L: RaftLogStorage<C>, W: Commands<C>> Raft
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<C::Entry> = entries.into_iter().collect();
-        // A command counts as appended even if this append fails, since its entry may be durable all the same. An entry
-        // counts as in the log only if the append succeeds.
-        entries.iter().for_each(|entry| self.commands.appended(entry));
+        // A command counts as appended even if the append fails, because its entry may still be durable. An entry is
+        // recorded as in the log only if the append succeeds.
+        entries.iter().for_each(|entry| self.inspector.on_append(entry));
         let appended: Vec<_> = entries
             .iter()
             .map(|entry| {
-                let command = carried(&self.commands, entry).map(|(tag, _)| tag);
-                (at(entry), hash(entry), command, entry.get_membership().cloned())
+                let command = client_command(&self.inspector, entry).map(|(request_id, _)| request_id);
+                (entry_position(entry), hash(entry), command, entry.get_membership().cloned())
             })
             .collect();
-        appended.first().into_iter().for_each(|(first, ..)| self.observer.changes_from(first.index));
+        appended.first().into_iter().for_each(|(first, ..)| self.observer.invalidate_from(first.index));
         self.inner.append(entries, callback).await?;
         for (at, payload, command, members) in appended {
-            self.observer.took(at, payload);
-            self.observer.appended(at, payload, command);
+            self.observer.on_entry_accepted(at, payload);
+            self.observer.on_entry_durable(at, payload, command);
             if let Some(members) = members {
-                self.observer.appended_members(at, members.get_joint_config(), members.learner_ids());
+                self.observer.on_membership_appended(at, members.get_joint_config(), members.learner_ids());
             }
         }
         Ok(())
     }
 
     async fn truncate(&mut self, log_id: LogId<u64>) -> Result<(), StorageError<u64>> {
-        self.observer.truncated(log_id.index);
-        self.observer.changes_from(log_id.index);
+        self.observer.on_truncated(log_id.index);
+        self.observer.invalidate_from(log_id.index);
         self.inner.truncate(log_id).await
     }
 
     async fn purge(&mut self, log_id: LogId<u64>) -> Result<(), StorageError<u64>> {
-        self.observer.purged(position(&log_id));
+        self.observer.on_purged(log_position(&log_id));
         self.inner.purge(log_id).await
     }
 }
 
 /// A state machine (or its snapshot builder) whose calls are recorded.
-pub struct ObservedMachine<M, W = ()> {
+pub struct ObservedStateMachine<M, W = ()> {
     inner: M,
     host: Host,
-    observer: Observer,
-    commands: W,
+    observer: StorageObserver,
+    inspector: W,
 }
 
-impl<M, W> ObservedMachine<M, W> {
-    /// Records the calls to `inner` at `host`.
-    pub fn new(inner: M, host: Host, commands: W) -> Self {
-        ObservedMachine { inner, observer: Observer::new(host.clone()), host, commands }
+impl<M, W> ObservedStateMachine<M, W> {
+    /// Wraps `inner` and records its calls as events of `host`.
+    pub fn new(inner: M, host: Host, inspector: W) -> Self {
+        ObservedStateMachine { inner, observer: StorageObserver::new(host.clone()), host, inspector }
     }
 }
 
-impl<C, M, W> RaftSnapshotBuilder<C> for ObservedMachine<M, W>
+impl<C, M, W> RaftSnapshotBuilder<C> for ObservedStateMachine<M, W>
 where
     C: RaftTypeConfig<NodeId = u64, SnapshotData = Cursor<Vec<u8>>>,
     M: RaftSnapshotBuilder<C>,
-    W: Commands<C>,
+    W: EntryInspector<C>,
 {
     async fn build_snapshot(&mut self) -> Result<Snapshot<C>, StorageError<u64>> {
         let snapshot = self.inner.build_snapshot().await?;
-        let upto = snapshot.meta.last_log_id.as_ref().map(position);
-        self.observer.read_snapshot(upto, members(&snapshot.meta.last_membership));
-        let payload = self.commands.compares_snapshots().then(|| rng::hash_bytes(0, snapshot.snapshot.get_ref()));
-        self.observer.built(upto, payload);
+        let upto = snapshot.meta.last_log_id.as_ref().map(log_position);
+        self.observer.on_snapshot_read(upto, observed_members(&snapshot.meta.last_membership));
+        let payload =
+            self.inspector.has_deterministic_snapshots().then(|| rng::hash_bytes(0, snapshot.snapshot.get_ref()));
+        self.observer.on_snapshot_built(upto, payload);
         Ok(snapshot)
     }
 }
 
-impl<C, M, W> RaftStateMachine<C> for ObservedMachine<M, W>
+impl<C, M, W> RaftStateMachine<C> for ObservedStateMachine<M, W>
 where
     C: RaftTypeConfig<NodeId = u64, SnapshotData = Cursor<Vec<u8>>>,
     M: RaftStateMachine<C>,
-    W: Commands<C>,
+    W: EntryInspector<C>,
 {
-    type SnapshotBuilder = ObservedMachine<M::SnapshotBuilder, W>;
+    type SnapshotBuilder = ObservedStateMachine<M::SnapshotBuilder, W>;
 
     async fn applied_state(
         &mut self,
     ) -> Result<(Option<LogId<u64>>, StoredMembership<u64, C::Node>), StorageError<u64>> {
         let state = self.inner.applied_state().await?;
-        let upto = state.0.as_ref().map(position);
-        self.observer.read_members(upto, members(&state.1));
-        self.observer.restored(upto);
+        let upto = state.0.as_ref().map(log_position);
+        self.observer.on_membership_read(upto, observed_members(&state.1));
+        self.observer.on_state_restored(upto);
         Ok(state)
     }
 
@@ -223,16 +230,18 @@ where
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<C::Entry> = entries.into_iter().collect();
-        let applied: Vec<_> =
-            entries.iter().map(|entry| (at(entry), hash(entry), carried(&self.commands, entry))).collect();
+        let applied: Vec<_> = entries
+            .iter()
+            .map(|entry| (entry_position(entry), hash(entry), client_command(&self.inspector, entry)))
+            .collect();
         let members: Vec<_> =
-            entries.iter().filter_map(|entry| Some((at(entry), hash(entry.get_membership()?)))).collect();
+            entries.iter().filter_map(|entry| Some((entry_position(entry), hash(entry.get_membership()?)))).collect();
         let responses = self.inner.apply(entries).await?;
-        members.into_iter().for_each(|members| self.observer.applied_members(members));
+        members.into_iter().for_each(|members| self.observer.on_membership_applied(members));
         for ((at, payload, command), response) in applied.into_iter().zip(&responses) {
-            self.observer.applied(at, payload, command.map(|(tag, _)| tag));
-            if let Some((tag, key)) = command.filter(|_| self.commands.took_effect(response)) {
-                self.host.record(What::Apply { tag, key, entry: Some(at) });
+            self.observer.on_entry_applied(at, payload, command.map(|(request_id, _)| request_id));
+            if let Some((request_id, key)) = command.filter(|_| self.inspector.took_effect(response)) {
+                self.host.record(EventKind::Apply { request_id, key, entry: Some(at) });
             }
         }
         Ok(responses)
@@ -240,7 +249,7 @@ where
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
         let inner = self.inner.get_snapshot_builder().await;
-        ObservedMachine::new(inner, self.host.clone(), self.commands.clone())
+        ObservedStateMachine::new(inner, self.host.clone(), self.inspector.clone())
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError<u64>> {
@@ -254,15 +263,18 @@ where
     ) -> Result<(), StorageError<u64>> {
         let payload = rng::hash_bytes(0, snapshot.get_ref());
         self.inner.install_snapshot(meta, snapshot).await?;
-        members(&meta.last_membership).into_iter().for_each(|members| self.observer.applied_members(members));
-        self.observer.installed(meta.last_log_id.as_ref().map(position), payload);
+        observed_members(&meta.last_membership)
+            .into_iter()
+            .for_each(|members| self.observer.on_membership_applied(members));
+        self.observer.on_snapshot_installed(meta.last_log_id.as_ref().map(log_position), payload);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<C>>, StorageError<u64>> {
         let snapshot = self.inner.get_current_snapshot().await?;
         if let Some(Snapshot { meta, .. }) = &snapshot {
-            self.observer.read_snapshot(meta.last_log_id.as_ref().map(position), members(&meta.last_membership));
+            self.observer
+                .on_snapshot_read(meta.last_log_id.as_ref().map(log_position), observed_members(&meta.last_membership));
         }
         Ok(snapshot)
     }

@@ -1,11 +1,11 @@
 //! openraft's time, tasks and randomness, provided by the host.
 //!
 //! Tasks are spawned with `spawn_local` under their host (see [`crate::host::task`]). Random numbers come from the
-//! host's own stream, so that one node's election time-outs do not depend on what another node draws. Time is the
-//! host's own clock, which may be wrong.
+//! host's own stream, so one node's election timeouts do not depend on other nodes. Time comes from the host's clock,
+//! which may be skewed.
 
 use crate::host::task;
-use crate::systems::runtime::true_span;
+use crate::systems::runtime::to_true_duration;
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime;
@@ -17,7 +17,7 @@ pub use crate::systems::runtime::{HostInstant, HostRng, HostRuntime};
 
 impl openraft::Instant for HostInstant {
     fn now() -> HostInstant {
-        HostInstant::present()
+        HostInstant::current()
     }
 }
 
@@ -57,23 +57,23 @@ impl AsyncRuntime for HostRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        task::spawn(task::current(), future)
+        task::spawn(task::current_host(), future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        tokio::time::sleep(true_span(duration))
+        tokio::time::sleep(to_true_duration(duration))
     }
 
     fn sleep_until(deadline: HostInstant) -> Self::Sleep {
-        Self::sleep(deadline - HostInstant::present())
+        Self::sleep(deadline - HostInstant::current())
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        tokio::time::timeout(true_span(duration), future)
+        tokio::time::timeout(to_true_duration(duration), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: HostInstant, future: F) -> Self::Timeout<R, F> {
-        Self::timeout(deadline - HostInstant::present(), future)
+        Self::timeout(deadline - HostInstant::current(), future)
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {

@@ -1,62 +1,65 @@
-//! The client protocol on a Raft node. Writes go through the log. Reads do not (ReadIndex; Raft dissertation, section
-//! 6.4; openraft's `ensure_linearizable`): the leader notes its committed index, has a majority confirm that it still
-//! leads, waits until it has applied the log up to that index, and answers.
+//! The client protocol of a Raft node.
 //!
-//! With [`Reads::Local`] a node skips that round: it answers a read from the state that it has applied, whether it
-//! leads or not. The value was current at some time; it is unknown when.
+//! Writes go through the log. Reads use ReadIndex (Raft dissertation, section 6.4; openraft's `ensure_linearizable`):
+//! the leader records its committed index, confirms its leadership with a majority, waits until it has applied that
+//! index, and responds.
+//!
+//! With [`ReadMode::Local`], any node serves reads directly from its applied state, so the value may be arbitrarily
+//! stale.
 
-use super::durable::{Led, Machine};
+use super::durable::{PriorLeadership, RaftAppliedState};
 use super::sessions::AppendedCommands;
 use super::types::{NodeId, Raft, host_id};
 use crate::host::{Host, lock};
-use crate::kv::{Applied, Command, Key, Op, Response};
-use crate::systems::message::{decode, encode};
-use crate::systems::protocol::{Reply, Request};
+use crate::kv::{ApplyResult, Command, Key, Op, Response};
+use crate::systems::codec::{decode, encode};
+use crate::systems::protocol::{ClientReply, ClientRequest};
 use crate::trace::HostId;
 use openraft::error::{ClientWriteError, RaftError};
 use openraft::{EmptyNode, LogIdOptionExt, RaftMetrics};
 use std::sync::{Arc, Mutex};
 
-/// What a node does before it answers a read.
+/// The method that a node uses to serve reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Reads {
-    /// The ReadIndex protocol: a majority confirms that this node leads, so reads are linearizable.
+pub enum ReadMode {
+    /// The ReadIndex protocol: a majority confirms the node's leadership, so reads are linearizable.
     #[default]
-    Confirmed,
-    /// Nothing.
+    ReadIndex,
+    /// Reads from the local state without coordination. Reads may be stale.
     Local,
 }
 
-/// Answers clients on one node.
+/// The handler for client requests on one node.
 #[derive(Clone)]
-pub struct Service {
+pub struct RaftClientService {
     host: Host,
     raft: Raft,
-    machine: Arc<Mutex<Machine>>,
+    machine: Arc<Mutex<RaftAppliedState>>,
     appended: AppendedCommands,
-    reads: Reads,
-    led: Option<Led>,
+    read_mode: ReadMode,
+    prior_leadership: Option<PriorLeadership>,
 }
 
 type WriteError = RaftError<NodeId, ClientWriteError<NodeId, EmptyNode>>;
 
-impl Service {
-    /// The service of the node `raft` on `host`. `appended` holds the commands that this process has appended to its log,
-    /// `led` says whether the process before it was a leader.
+impl RaftClientService {
+    /// Creates the service for the node `raft` on `host`. `appended` tracks the commands that this process has appended
+    /// to its log. `prior_leadership` is set if the node was leader before it restarted.
     pub fn new(
         host: Host,
         raft: Raft,
-        machine: Arc<Mutex<Machine>>,
+        machine: Arc<Mutex<RaftAppliedState>>,
         appended: AppendedCommands,
-        reads: Reads,
-        led: Option<Led>,
-    ) -> Service {
-        Service { host, raft, machine, appended, reads, led }
+        read_mode: ReadMode,
+        prior_leadership: Option<PriorLeadership>,
+    ) -> RaftClientService {
+        RaftClientService { host, raft, machine, appended, read_mode, prior_leadership }
     }
 
-    /// Answers one encoded [`Request`]; `None` when it cannot be decoded.
-    pub async fn answer(&self, payload: &[u8]) -> Option<Vec<u8>> {
-        let Request { command } = decode(payload)?;
+    /// Handles an encoded [`ClientRequest`] and returns the encoded reply. Returns `None` if the request cannot be
+    /// decoded.
+    pub async fn handle_request(&self, payload: &[u8]) -> Option<Vec<u8>> {
+        let ClientRequest { command } = decode(payload)?;
         let reply = match command.op {
             Op::Get { key } => self.read(&command, key).await,
             _ => self.write(command).await,
@@ -65,76 +68,85 @@ impl Service {
     }
 
     /// Executes a command through the log.
-    pub async fn write(&self, command: Command) -> Reply {
+    pub async fn write(&self, command: Command) -> ClientReply {
         match Box::pin(self.raft.client_write(command)).await {
             Ok(written) => match written.data {
-                Some(Applied::Fresh(outcome) | Applied::Repeated(outcome)) => {
+                Some(ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome)) => {
                     self.acknowledge(&command, outcome, written.log_id.leader_id.term)
                 }
-                Some(Applied::Stale) | None => Reply::Unknown,
+                Some(ApplyResult::Stale) | None => ClientReply::Unknown,
             },
-            Err(error) => self.refuse_write(&command, &error),
+            Err(error) => self.reply_to_failed_write(&command, &error),
         }
     }
 
-    /// Refuses a write only if that is definite. openraft answers `ForwardToLeader` also for an entry that was appended
-    /// and truncated later: see [`AppendedCommands`].
-    fn refuse_write(&self, command: &Command, error: &WriteError) -> Reply {
+    /// Rejects a write only if it definitely had no effect. openraft also returns `ForwardToLeader` for an entry that
+    /// was appended and later truncated; see [`AppendedCommands`].
+    fn reply_to_failed_write(&self, command: &Command, error: &WriteError) -> ClientReply {
         match error.forward_to_leader::<EmptyNode>() {
-            Some(forward) if !self.appended.contains(command.tag) => {
-                Reply::Refused { hint: forward.leader_id.map(host_id) }
+            Some(forward) if !self.appended.contains(command.request_id) => {
+                ClientReply::Refused { hint: forward.leader_id.map(host_id) }
             }
-            _ => Reply::Unknown,
+            _ => ClientReply::Unknown,
         }
     }
 
-    /// Reads a key, once the condition of [`Reads`] is met.
-    pub(super) async fn read(&self, command: &Command, key: Key) -> Reply {
-        let may_read = match self.reads {
-            Reads::Confirmed => self.confirm_leadership().await,
-            Reads::Local => Ok(()),
+    /// Reads a key according to the configured [`ReadMode`].
+    pub(super) async fn read(&self, command: &Command, key: Key) -> ClientReply {
+        let may_read = match self.read_mode {
+            ReadMode::ReadIndex => self.confirm_leadership().await,
+            ReadMode::Local => Ok(()),
         };
         match may_read {
             Ok(()) => self.read_applied(command, key),
-            // A read that was not answered has no effect, so it can always be refused.
-            Err(hint) => Reply::Refused { hint },
+            // A read has no side effects, so it is always safe to reject.
+            Err(hint) => ClientReply::Refused { hint },
         }
     }
 
-    /// ReadIndex: waits until a majority has confirmed that this node leads, and until this node has applied everything
-    /// that was committed when it asked. The error names the node that may lead instead, if known.
+    /// Runs the ReadIndex protocol: waits until a majority has confirmed this node's leadership and the node has
+    /// applied every entry that was committed when the call started.
+    ///
+    /// # Errors
+    /// Returns an error if leadership cannot be confirmed. The error holds the current leader, if known.
     pub async fn confirm_leadership(&self) -> Result<(), Option<HostId>> {
-        // Asked before, and terms only grow: in any later term an entry of that term is committed first.
-        let led = self.led.filter(|led| self.raft.metrics().borrow().current_term <= led.term);
+        // Checking the term up front is safe because terms only grow, and in any later term the leader first commits an
+        // entry of that term.
+        let prior_leadership = self
+            .prior_leadership
+            .filter(|prior_leadership| self.raft.metrics().borrow().current_term <= prior_leadership.term);
         if let Err(error) = Box::pin(self.raft.ensure_linearizable()).await {
             let leader = error.forward_to_leader::<EmptyNode>().and_then(|forward| forward.leader_id);
             return Err(leader.map(host_id));
         }
-        match led {
-            Some(led) => Box::pin(self.caught_up(led)).await,
+        match prior_leadership {
+            Some(prior_leadership) => Box::pin(self.wait_until_caught_up(prior_leadership)).await,
             None => Ok(()),
         }
     }
 
-    /// Waits until a leader that started again within its term has applied all that its process before may have
-    /// acknowledged. It does not know how much of its log was committed: see `log_store`.
-    async fn caught_up(&self, led: Led) -> Result<(), Option<HostId>> {
-        let has_applied = |metrics: &RaftMetrics<NodeId, EmptyNode>| metrics.last_applied.index() >= Some(led.last);
-        let is_over = |metrics: &RaftMetrics<_, _>| has_applied(metrics) || metrics.current_term > led.term;
-        let waited = self.raft.wait(None).metrics(is_over, "all that was acknowledged is applied").await;
+    /// Waits until a leader that restarted within its term has applied every entry that it may have acknowledged before
+    /// the restart. It does not know how much of its log was committed; see `log_store`.
+    async fn wait_until_caught_up(&self, prior_leadership: PriorLeadership) -> Result<(), Option<HostId>> {
+        let has_applied = |metrics: &RaftMetrics<NodeId, EmptyNode>| {
+            metrics.last_applied.index() >= Some(prior_leadership.last_index)
+        };
+        let is_done =
+            |metrics: &RaftMetrics<_, _>| has_applied(metrics) || metrics.current_term > prior_leadership.term;
+        let waited = self.raft.wait(None).metrics(is_done, "all acknowledged entries are applied").await;
         waited.ok().filter(has_applied).map(drop).ok_or(None)
     }
 
-    /// The value of a key in the state that this node has applied.
-    pub fn read_applied(&self, command: &Command, key: Key) -> Reply {
+    /// Reads `key` from this node's applied state and acknowledges the command.
+    pub fn read_applied(&self, command: &Command, key: Key) -> ClientReply {
         let value = lock(&self.machine).store.get(key);
         let term = self.raft.metrics().borrow().current_term;
         self.acknowledge(command, Response::Value(value), term)
     }
 
-    /// Records that this node acknowledges a command, and says it.
-    pub fn acknowledge(&self, command: &Command, outcome: Response, term: u64) -> Reply {
-        self.host.record_acknowledge(command.tag, command.op.key(), term);
-        Reply::Ok { outcome, acknowledged_by: self.host.id(), term }
+    /// Records that this node acknowledges `command`, and returns the reply.
+    pub fn acknowledge(&self, command: &Command, outcome: Response, term: u64) -> ClientReply {
+        self.host.record_acknowledge(command.request_id, command.op.key(), term);
+        ClientReply::Ok { outcome, acknowledged_by: self.host.id(), term }
     }
 }

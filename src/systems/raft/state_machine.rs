@@ -1,9 +1,10 @@
-//! The replicated store as openraft's state machine: read from memory, made durable through a [`WriteQueue`].
+//! openraft's state machine for the key-value store. Reads are served from memory, and writes are made durable through
+//! a [`WriteQueue`].
 
-use super::durable::{Change, Disk, Effects, Machine, StoredSnapshot};
-use super::types::{Entry, NodeId, StorageError, Types};
+use super::durable::{RaftAppliedState, RaftApplyEffects, RaftDurableLog, RaftStateChange, StoredSnapshot};
+use super::types::{Entry, NodeId, StorageError, TypeConfig};
 use crate::host::lock;
-use crate::kv::Applied;
+use crate::kv::ApplyResult;
 use crate::systems::storage::write_queue::WriteQueue;
 use openraft::storage::RaftStateMachine;
 use openraft::{
@@ -12,103 +13,123 @@ use openraft::{
 use std::io::Cursor;
 use std::sync::{Arc, Mutex};
 
-/// The state machine on disk is brought up to date after so many commands: each commit then has fewer tables to change.
-const WRITTEN_AT_ONCE: usize = 64;
+/// The number of applied commands to batch before writing the state machine to disk, so that most commits touch fewer
+/// tables.
+const APPLY_BATCH_SIZE: usize = 64;
 
-/// Rebuilds the state machine from the latest snapshot in memory. openraft then applies the log from there again.
+/// Rebuilds the state machine from the latest in-memory snapshot. openraft then reapplies the log from that point.
 ///
 /// # Errors
-/// When the snapshot cannot be decoded.
-pub(crate) fn restore(disk: &Mutex<Disk>) -> Result<Machine, postcard::Error> {
+/// Returns an error if the snapshot cannot be decoded.
+pub(crate) fn restore(disk: &Mutex<RaftDurableLog>) -> Result<RaftAppliedState, postcard::Error> {
     let snapshot = lock(disk).snapshot.clone();
-    snapshot.map_or_else(|| Ok(Machine::default()), |snapshot| snapshot.machine())
+    snapshot.map_or_else(|| Ok(RaftAppliedState::default()), |snapshot| snapshot.decode_state())
 }
 
-/// openraft's state machine over a [`Machine`]. Its snapshots go to a [`Disk`].
+/// An implementation of openraft's state machine on a [`Machine`]. Snapshots are stored in a [`RaftDurableLog`].
 #[derive(Clone)]
-pub struct StateMachine {
-    machine: Arc<Mutex<Machine>>,
-    disk: Arc<Mutex<Disk>>,
-    queue: Option<WriteQueue<Change>>,
-    /// What applying entries changed since the last [`Change::Apply`].
-    unwritten: Arc<Mutex<Effects>>,
+pub struct KvStateMachine {
+    machine: Arc<Mutex<RaftAppliedState>>,
+    disk: Arc<Mutex<RaftDurableLog>>,
+    queue: Option<WriteQueue<RaftStateChange>>,
+    /// The effects of the entries applied since the last [`RaftStateChange::Apply`].
+    unwritten: Arc<Mutex<RaftApplyEffects>>,
 }
 
-impl StateMachine {
-    /// A state machine that starts from `machine`. Without a queue it is kept in memory only.
-    pub fn new(machine: Machine, disk: Arc<Mutex<Disk>>, queue: Option<WriteQueue<Change>>) -> StateMachine {
-        StateMachine { machine: Arc::new(Mutex::new(machine)), disk, queue, unwritten: Arc::default() }
+impl KvStateMachine {
+    /// Creates a state machine with the initial state `machine`. Without a queue, the state is kept in memory only.
+    pub fn new(
+        machine: RaftAppliedState,
+        disk: Arc<Mutex<RaftDurableLog>>,
+        queue: Option<WriteQueue<RaftStateChange>>,
+    ) -> KvStateMachine {
+        KvStateMachine { machine: Arc::new(Mutex::new(machine)), disk, queue, unwritten: Arc::default() }
     }
 
-    /// The machine itself, for reads.
-    pub fn machine(&self) -> Arc<Mutex<Machine>> {
+    /// Returns a shared handle to the applied state, for serving reads.
+    pub fn shared_state(&self) -> Arc<Mutex<RaftAppliedState>> {
         self.machine.clone()
     }
 
-    fn apply_committed(&self, entries: impl IntoIterator<Item = Entry>) -> Vec<Option<Applied>> {
+    fn apply_committed(&self, entries: impl IntoIterator<Item = Entry>) -> Vec<Option<ApplyResult>> {
         let mut machine = lock(&self.machine);
-        let mut effects = Effects::default();
+        let mut effects = RaftApplyEffects::default();
         let results = entries.into_iter().map(|entry| machine.apply(entry, &mut effects)).collect();
-        self.keep_effects(effects);
+        self.buffer_effects(effects);
         results
     }
 
-    /// Has the effects of applied entries written some time. If they are lost, the entries are applied again from the log.
-    pub fn keep_effects(&self, effects: Effects) {
+    /// Buffers the effects of applied entries for a later write. If they are lost, the entries are reapplied from the
+    /// log.
+    pub fn buffer_effects(&self, effects: RaftApplyEffects) {
         let Some(queue) = &self.queue else { return };
         let mut unwritten = lock(&self.unwritten);
         unwritten.extend(effects);
-        if unwritten.sessions.len() >= WRITTEN_AT_ONCE {
-            queue.change(Change::Apply(std::mem::take(&mut *unwritten)));
+        if unwritten.sessions.len() >= APPLY_BATCH_SIZE {
+            queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
         }
     }
 
-    /// Takes the effects that nothing was written of yet.
-    pub fn take_effects(&self) -> Effects {
+    /// Takes the buffered effects that have not been queued for writing.
+    pub fn take_effects(&self) -> RaftApplyEffects {
         std::mem::take(&mut *lock(&self.unwritten))
     }
 
-    /// Makes a snapshot the latest one and waits until it is durable: openraft then purges the log that it covers.
-    pub async fn keep_snapshot(&self, snapshot: StoredSnapshot) -> Result<(), StorageError> {
+    /// Stores `snapshot` as the latest snapshot and waits until it is durable, because openraft then purges the log
+    /// that it covers.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails.
+    pub async fn save_snapshot(&self, snapshot: StoredSnapshot) -> Result<(), StorageError> {
         lock(&self.disk).snapshot = Some(snapshot.clone());
         let meta = snapshot.meta.clone();
-        self.write(&meta, [Change::Snapshot(snapshot)]).await
+        self.write_snapshot_changes(&meta, [RaftStateChange::Snapshot(snapshot)]).await
     }
 
-    /// Replaces the state machine by the one that a snapshot holds. Both become durable in one commit.
-    pub async fn replace(&self, machine: Machine, snapshot: StoredSnapshot) -> Result<(), StorageError> {
+    /// Replaces the applied state with that of an installed snapshot. Both become durable in one commit.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails.
+    pub async fn replace(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> Result<(), StorageError> {
         lock(&self.machine).clone_from(&machine);
         lock(&self.disk).snapshot = Some(snapshot.clone());
         let meta = snapshot.meta.clone();
-        self.write(&meta, [Change::Machine(Box::new(machine)), Change::Snapshot(snapshot)]).await
+        self.write_snapshot_changes(
+            &meta,
+            [RaftStateChange::ReplaceState(Box::new(machine)), RaftStateChange::Snapshot(snapshot)],
+        )
+        .await
     }
 
-    /// Makes changes that concern a snapshot, and waits until they are durable.
-    pub async fn write(
+    /// Writes the changes for the snapshot `meta` and waits until they are durable.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails.
+    pub async fn write_snapshot_changes(
         &self,
         meta: &SnapshotMeta<NodeId, EmptyNode>,
-        changes: impl IntoIterator<Item = Change>,
+        changes: impl IntoIterator<Item = RaftStateChange>,
     ) -> Result<(), StorageError> {
         let Some(queue) = &self.queue else { return Ok(()) };
-        // Before a snapshot, after which its entries are deleted from the log.
-        queue.change(Change::Apply(self.take_effects()));
-        changes.into_iter().for_each(|change| queue.change(change));
+        // Write the buffered effects first, because their entries are purged from the log after the snapshot.
+        queue.push(RaftStateChange::Apply(self.take_effects()));
+        changes.into_iter().for_each(|change| queue.push(change));
         let written = queue.flushed().await;
         Ok(written.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?)
     }
 }
 
-impl RaftSnapshotBuilder<Types> for StateMachine {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
+impl RaftSnapshotBuilder<TypeConfig> for KvStateMachine {
+    async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
         let snapshot = lock(&self.machine).snapshot();
         let snapshot = snapshot.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
-        self.keep_snapshot(snapshot.clone()).await?;
+        self.save_snapshot(snapshot.clone()).await?;
         Ok(snapshot.into())
     }
 }
 
-impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotBuilder = StateMachine;
+impl RaftStateMachine<TypeConfig> for KvStateMachine {
+    type SnapshotBuilder = KvStateMachine;
 
     async fn applied_state(
         &mut self,
@@ -117,7 +138,7 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok((machine.applied, machine.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Option<Applied>>, StorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Option<ApplyResult>>, StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -125,7 +146,7 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(self.apply_committed(entries))
     }
 
-    async fn get_snapshot_builder(&mut self) -> StateMachine {
+    async fn get_snapshot_builder(&mut self) -> KvStateMachine {
         self.clone()
     }
 
@@ -139,12 +160,12 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         let snapshot = StoredSnapshot { meta: meta.clone(), data: snapshot.into_inner() };
-        let machine = snapshot.machine();
+        let machine = snapshot.decode_state();
         let machine = machine.map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
         self.replace(machine, snapshot).await
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
         Ok(lock(&self.disk).snapshot.clone().map(Snapshot::from))
     }
 }

@@ -1,75 +1,79 @@
-//! The state of a node that replicates a log, and its changes, as plain data: the same in memory and on disk, and the
-//! same for every engine. What differs between engines is in [`Engine`].
+//! The state of a log-replicating node and its changes, as plain data.
+//!
+//! The representation is the same in memory and on disk, and for every consensus engine. Engine-specific types are
+//! defined by [`EngineTypes`].
 
-use crate::kv::store::Session;
-use crate::kv::{Applied, Command, Key, Store, Value};
+use crate::kv::store::ClientSession;
+use crate::kv::{ApplyResult, Command, Key, KvStore, Value};
 use crate::trace::{HostId, LogPosition};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-/// Log entries between two snapshots. Few, so that a run of seconds builds several snapshots and purges its log.
+/// The number of log entries between snapshots. It is small so that a run of a few seconds builds several snapshots and
+/// purges its log.
 pub const LOGS_PER_SNAPSHOT: u64 = 150;
-/// Log entries kept below a snapshot, so that a follower a little behind is sent entries and not a snapshot.
-pub const LOGS_KEPT: u64 = 30;
-/// A follower that lags by more entries than this is sent a snapshot, where the engine asks for such a number.
-pub const LAG_FOR_SNAPSHOT: u64 = 300;
+/// The number of log entries retained below a snapshot, so that a slightly lagging follower receives entries instead of
+/// a snapshot.
+pub const LOGS_KEPT_AFTER_SNAPSHOT: u64 = 30;
+/// The lag, in entries, above which a follower is sent a snapshot. Used by engines that have such a setting.
+pub const SNAPSHOT_LAG_THRESHOLD: u64 = 300;
 
-/// Data that has a place on a disk.
-pub trait Plain: Clone + Debug + Serialize + DeserializeOwned + 'static {}
+/// Data that can be stored on disk.
+pub trait Persistable: Clone + Debug + Serialize + DeserializeOwned + 'static {}
 
-impl<T: Clone + Debug + Serialize + DeserializeOwned + 'static> Plain for T {}
+impl<T: Clone + Debug + Serialize + DeserializeOwned + 'static> Persistable for T {}
 
-/// How an engine calls what a node keeps.
-pub trait Engine: Sized + Clone + Debug + 'static {
-    /// Whose rows these are.
+/// The types that a consensus engine uses for a node's persistent state.
+pub trait EngineTypes: Sized + Clone + Debug + 'static {
+    /// The format identifier stored in the database header.
     const FORMAT: &'static str;
-    /// What it must remember of elections.
-    type Vote: Plain;
-    /// A place in the log.
-    type Position: Plain + Copy;
+    /// The persistent election state.
+    type Vote: Persistable;
+    /// A position in the log.
+    type Position: Persistable + Copy;
     /// The members of the cluster.
-    type Members: Plain + Default;
+    type Members: Persistable + Default;
     /// A log entry.
-    type Entry: Plain;
-    /// Which entries and which members a snapshot covers.
-    type SnapshotMeta: Plain;
+    type Entry: Persistable;
+    /// The snapshot metadata: the entries and membership that a snapshot covers.
+    type SnapshotMeta: Persistable;
 
-    /// The index of a position.
+    /// Returns the log index of a position.
     fn index(position: &Self::Position) -> u64;
 
-    /// Where an entry is.
+    /// Returns the position of an entry.
     fn position(entry: &Self::Entry) -> Self::Position;
 
-    /// A position as the trace has it.
-    fn traced(position: &Self::Position) -> LogPosition;
+    /// Converts a position to its trace representation.
+    fn trace_position(position: &Self::Position) -> LogPosition;
 
-    /// The term of a vote, and for whom it is; the world if for nobody.
-    fn voted(vote: &Self::Vote) -> (u64, HostId);
+    /// Returns the term and candidate of a vote. The candidate is `HostId::WORLD` if the node has not voted.
+    fn term_and_candidate(vote: &Self::Vote) -> (u64, HostId);
 
-    /// What the state machine does with an entry.
-    fn payload(entry: Self::Entry) -> Payload<Self>;
+    /// Returns the payload that the state machine applies for an entry.
+    fn payload(entry: Self::Entry) -> LogPayload<Self>;
 
-    /// The description of a snapshot of everything up to `applied`.
-    fn meta(applied: Option<Self::Position>, members: &Self::Members) -> Self::SnapshotMeta;
+    /// Returns the metadata of a snapshot that covers all entries up to `applied`.
+    fn snapshot_meta(applied: Option<Self::Position>, members: &Self::Members) -> Self::SnapshotMeta;
 }
 
-/// What an entry means to the state machine.
-pub enum Payload<E: Engine> {
-    /// Nothing.
+/// The content of a log entry, as seen by the state machine.
+pub enum LogPayload<E: EngineTypes> {
+    /// A no-op.
     Blank,
     /// A client's command.
     Command(Command),
-    /// New members.
+    /// A membership change.
     Members(E::Members),
 }
 
-/// What a node's disk holds beside the state machine: the protocol's persistent state (for Raft: Raft paper, figure 2)
-/// and the snapshot.
+/// A node's persistent state other than the state machine: the protocol state (Raft paper, figure 2) and the latest
+/// snapshot.
 #[derive(Debug)]
-pub struct Disk<E: Engine> {
-    /// The vote that was saved last: for Raft, `votedFor` and `currentTerm` in one.
+pub struct DurableLog<E: EngineTypes> {
+    /// The most recently saved vote. For Raft, this combines `votedFor` and `currentTerm`.
     pub vote: Option<E::Vote>,
     /// The highest position known to be committed.
     pub committed: Option<E::Position>,
@@ -81,141 +85,141 @@ pub struct Disk<E: Engine> {
     pub snapshot: Option<StoredSnapshot<E>>,
 }
 
-// A derived impl would ask it of the engine.
-impl<E: Engine> Default for Disk<E> {
-    fn default() -> Disk<E> {
-        Disk { vote: None, committed: None, log: BTreeMap::new(), purged: None, snapshot: None }
+// A derived impl would require `E: Default`.
+impl<E: EngineTypes> Default for DurableLog<E> {
+    fn default() -> DurableLog<E> {
+        DurableLog { vote: None, committed: None, log: BTreeMap::new(), purged: None, snapshot: None }
     }
 }
 
-impl<E: Engine> Disk<E> {
-    /// The end of the log; where nothing is left of it, what was purged last.
-    pub fn last(&self) -> Option<E::Position> {
+impl<E: EngineTypes> DurableLog<E> {
+    /// Returns the position of the last entry, or of the last purged entry if the log is empty.
+    pub fn last_position(&self) -> Option<E::Position> {
         self.log.last_key_value().map(|(_, entry)| E::position(entry)).or(self.purged)
     }
 }
 
 /// A snapshot on disk.
 #[derive(Debug, Clone)]
-pub struct StoredSnapshot<E: Engine> {
-    /// Which entries and which members it covers.
+pub struct StoredSnapshot<E: EngineTypes> {
+    /// The entries and membership that the snapshot covers.
     pub meta: E::SnapshotMeta,
     /// The encoded state machine.
     pub data: Vec<u8>,
 }
 
-/// The state machine: all that applying log entries has produced.
+/// The state that results from applying log entries.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(bound = "")]
-pub struct Machine<E: Engine> {
+pub struct AppliedState<E: EngineTypes> {
     /// The store with its sessions.
-    pub store: Store,
+    pub store: KvStore,
     /// The last entry applied.
     pub applied: Option<E::Position>,
-    /// The members as of that entry.
+    /// The membership as of the last applied entry.
     pub membership: E::Members,
 }
 
-impl<E: Engine> Default for Machine<E> {
-    fn default() -> Machine<E> {
-        Machine { store: Store::default(), applied: None, membership: E::Members::default() }
+impl<E: EngineTypes> Default for AppliedState<E> {
+    fn default() -> AppliedState<E> {
+        AppliedState { store: KvStore::default(), applied: None, membership: E::Members::default() }
     }
 }
 
-impl<E: Engine> Machine<E> {
-    /// Applies one entry and records in `effects` what it changed.
-    pub fn apply(&mut self, entry: E::Entry, effects: &mut Effects<E>) -> Option<Applied> {
+impl<E: EngineTypes> AppliedState<E> {
+    /// Applies one entry and records its changes in `effects`.
+    pub fn apply(&mut self, entry: E::Entry, effects: &mut ApplyEffects<E>) -> Option<ApplyResult> {
         self.applied = Some(E::position(&entry));
-        effects.upto = self.applied;
+        effects.last_applied = self.applied;
         match E::payload(entry) {
-            Payload::Blank => None,
-            Payload::Command(command) => {
+            LogPayload::Blank => None,
+            LogPayload::Command(command) => {
                 let applied = self.store.apply(&command);
-                let (key, session) = (command.op.key(), command.tag.session);
+                let (key, session) = (command.op.key(), command.request_id.session);
                 effects.values.push((key, self.store.get(key)));
                 effects.sessions.extend(self.store.session(session).map(|last| (session, *last)));
                 Some(applied)
             }
-            Payload::Members(members) => {
-                self.join(members, effects);
+            LogPayload::Members(members) => {
+                self.set_membership(members, effects);
                 None
             }
         }
     }
 
-    /// The members are these from now on.
-    pub fn join(&mut self, members: E::Members, effects: &mut Effects<E>) {
+    /// Replaces the membership and records the change in `effects`.
+    pub fn set_membership(&mut self, members: E::Members, effects: &mut ApplyEffects<E>) {
         self.membership = members;
         effects.membership = Some(self.membership.clone());
     }
 
-    /// A snapshot of the whole machine, with its sessions: without them, a follower that installs the snapshot would
-    /// apply a retry a second time.
+    /// Builds a snapshot of the entire state. It includes the sessions; without them, a follower that installs the
+    /// snapshot would apply a retried command twice.
     ///
     /// # Errors
-    /// When the machine cannot be encoded.
+    /// Returns an error if the state cannot be encoded.
     pub fn snapshot(&self) -> Result<StoredSnapshot<E>, postcard::Error> {
         let data = postcard::to_stdvec(self)?;
-        Ok(StoredSnapshot { meta: E::meta(self.applied, &self.membership), data })
+        Ok(StoredSnapshot { meta: E::snapshot_meta(self.applied, &self.membership), data })
     }
 }
 
-impl<E: Engine> StoredSnapshot<E> {
-    /// The state machine that the snapshot holds.
+impl<E: EngineTypes> StoredSnapshot<E> {
+    /// Decodes the applied state in the snapshot.
     ///
     /// # Errors
-    /// When it cannot be decoded.
-    pub fn machine(&self) -> Result<Machine<E>, postcard::Error> {
+    /// Returns an error if the data cannot be decoded.
+    pub fn decode_state(&self) -> Result<AppliedState<E>, postcard::Error> {
         postcard::from_bytes(&self.data)
     }
 }
 
-/// One change of a node's durable state. Changes take effect in order; one commit holds many of them.
+/// A change to a node's durable state. Changes take effect in order, and one commit may hold many.
 #[derive(Debug, Clone)]
-pub enum Change<E: Engine> {
+pub enum StateChange<E: EngineTypes> {
     /// A new vote was saved.
     Vote(E::Vote),
-    /// The log is committed up to here.
+    /// The committed position changed.
     Committed(Option<E::Position>),
-    /// Entries were appended at the log's end.
+    /// Entries were appended to the log.
     Append(Vec<E::Entry>),
-    /// The log was truncated from this index on, inclusive.
+    /// The log was truncated from this index, inclusive.
     Truncate(u64),
     /// The log was purged up to this position, inclusive.
     Purge(E::Position),
     /// Entries were applied.
-    Apply(Effects<E>),
-    /// The state machine was replaced, by an installed snapshot.
-    Machine(Box<Machine<E>>),
+    Apply(ApplyEffects<E>),
+    /// An installed snapshot replaced the applied state.
+    ReplaceState(Box<AppliedState<E>>),
     /// A new snapshot became the latest one.
     Snapshot(StoredSnapshot<E>),
 }
 
-/// The changes that applying some entries made.
+/// The state changes that result from applying a batch of entries.
 #[derive(Debug, Clone)]
-pub struct Effects<E: Engine> {
+pub struct ApplyEffects<E: EngineTypes> {
     /// The last entry applied.
-    pub upto: Option<E::Position>,
-    /// The members, if they changed.
+    pub last_applied: Option<E::Position>,
+    /// The new membership, if it changed.
     pub membership: Option<E::Members>,
     /// Keys that were written, with their new values.
     pub values: Vec<(Key, Option<Value>)>,
     /// Sessions that advanced, with their last commands.
-    pub sessions: Vec<(u64, Session)>,
+    pub sessions: Vec<(u64, ClientSession)>,
 }
 
-impl<E: Engine> Effects<E> {
-    /// Adds those of later entries.
-    pub fn extend(&mut self, later: Effects<E>) {
-        self.upto = later.upto.or(self.upto);
+impl<E: EngineTypes> ApplyEffects<E> {
+    /// Appends the effects of later entries.
+    pub fn extend(&mut self, later: ApplyEffects<E>) {
+        self.last_applied = later.last_applied.or(self.last_applied);
         self.membership = later.membership.or(self.membership.take());
         self.values.extend(later.values);
         self.sessions.extend(later.sessions);
     }
 }
 
-impl<E: Engine> Default for Effects<E> {
-    fn default() -> Effects<E> {
-        Effects { upto: None, membership: None, values: Vec::new(), sessions: Vec::new() }
+impl<E: EngineTypes> Default for ApplyEffects<E> {
+    fn default() -> ApplyEffects<E> {
+        ApplyEffects { last_applied: None, membership: None, values: Vec::new(), sessions: Vec::new() }
     }
 }

@@ -1,7 +1,7 @@
-//! The layout on disk of the state of a node that replicates a log, and reading it back.
+//! The on-disk layout of a log-replicating node's state.
 //!
-//! Log, vote, state machine and snapshot are rows of one [database], so that one flush is one point in the node's
-//! history.
+//! The log, vote, state machine and snapshot are rows of one [database], so each flush captures a single point in the
+//! node's history.
 //!
 //! | row | number | value |
 //! |---|---|---|
@@ -12,17 +12,16 @@
 //! | `entry` | index | log entry |
 //! | `applied`, `committed`, `vote` | | positions; the vote |
 
-use super::database::{self, Database, OpenError};
-use super::durable::{Change, Disk, Effects, Engine, Machine, StoredSnapshot};
-use super::rows::{self, decoded};
+use super::database::{self, Database, DatabaseOpenError};
+use super::durable::{AppliedState, ApplyEffects, DurableLog, EngineTypes, StateChange, StoredSnapshot};
+use super::rows::{self, decode_row};
 use crate::host::device::BlockDevice;
-use crate::kv::{Key, Store};
+use crate::kv::{Key, KvStore};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 
-/// The kinds of rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::FromRepr, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
 #[repr(u8)]
@@ -40,37 +39,37 @@ enum RowKind {
     Vote,
 }
 
-/// The name of a row: its sort, and its number among them.
+/// The key of a row: its kind and its number within that kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Row(RowKind, u64);
+struct RowKey(RowKind, u64);
 
-impl Row {
-    /// Rows of a sort are ordered by their numbers.
-    fn encoded(self) -> Vec<u8> {
+impl RowKey {
+    /// Encodes the key so that rows of one kind sort by number.
+    fn encode(self) -> Vec<u8> {
         [&[self.0 as u8][..], &self.1.to_be_bytes()].concat()
     }
 
-    fn decoded(bytes: &[u8]) -> Option<Row> {
+    fn decode(bytes: &[u8]) -> Option<RowKey> {
         let (kind, number) = bytes.split_first()?;
-        Some(Row(RowKind::from_repr(*kind)?, u64::from_be_bytes(number.try_into().ok()?)))
+        Some(RowKey(RowKind::from_repr(*kind)?, u64::from_be_bytes(number.try_into().ok()?)))
     }
 
-    fn set(self, value: &impl Serialize) -> database::Change {
-        database::Change::Set { row: self.encoded(), value: rows::encoded(value) }
+    fn set(self, value: &impl Serialize) -> database::RowChange {
+        database::RowChange::Set { row: self.encode(), value: rows::encode(value) }
     }
 
-    /// Removes the rows from this one to the last of its sort.
-    fn remove_from(self) -> database::Change {
-        self.remove_upto(u64::MAX)
+    /// Removes this row and all later rows of the same kind.
+    fn remove_from(self) -> database::RowChange {
+        self.remove_through(u64::MAX)
     }
 
-    /// Removes the rows from this one to that of the same sort with number `last`, inclusive.
-    fn remove_upto(self, last: u64) -> database::Change {
-        database::Change::Remove { first: self.encoded(), last: Row(self.0, last).encoded() }
+    /// Removes the rows of this kind from this one through number `last`, inclusive.
+    fn remove_through(self, last: u64) -> database::RowChange {
+        database::RowChange::Remove { first: self.encode(), last: RowKey(self.0, last).encode() }
     }
 }
 
-impl fmt::Display for Row {
+impl fmt::Display for RowKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind: &str = self.0.into();
         match self.0 {
@@ -80,110 +79,116 @@ impl fmt::Display for Row {
     }
 }
 
-/// Opens the database on a device; a blank device gets a new one.
+/// Opens the database on `device`, or creates one if the device is blank.
 ///
 /// # Errors
-/// See [`OpenError`]. Data that is not ours is refused and never overwritten.
-pub fn open<E: Engine>(device: impl BlockDevice) -> Result<Database, OpenError> {
+/// Returns an error if the device holds another format, is corrupt or cannot be accessed. Data in another format is
+/// never overwritten.
+pub fn open<E: EngineTypes>(device: impl BlockDevice) -> Result<Database, DatabaseOpenError> {
     Database::open(device, E::FORMAT)
 }
 
-/// Reads the whole state.
+/// Loads a node's entire state.
 ///
 /// # Errors
-/// When a row is damaged or the database cannot be read.
-pub fn load<E: Engine>(database: &Database) -> Result<(Disk<E>, Machine<E>), OpenError> {
+/// Returns an error if a row is corrupt or the database cannot be read.
+pub fn load<E: EngineTypes>(database: &Database) -> Result<(DurableLog<E>, AppliedState<E>), DatabaseOpenError> {
     read(database, true)
 }
 
-/// Reads the state, and of the log only the last entry.
+/// Loads a node's state with only the last log entry.
 ///
 /// # Errors
-/// As [`load`].
-pub(crate) fn load_end<E: Engine>(database: &Database) -> Result<(Disk<E>, Machine<E>), OpenError> {
+/// Returns the same errors as [`load`].
+pub(crate) fn load_with_last_entry<E: EngineTypes>(
+    database: &Database,
+) -> Result<(DurableLog<E>, AppliedState<E>), DatabaseOpenError> {
     read(database, false)
 }
 
-fn read<E: Engine>(database: &Database, is_log_whole: bool) -> Result<(Disk<E>, Machine<E>), OpenError> {
-    let (mut disk, mut machine) = (Disk::default(), Machine::default());
+fn read<E: EngineTypes>(
+    database: &Database,
+    with_full_log: bool,
+) -> Result<(DurableLog<E>, AppliedState<E>), DatabaseOpenError> {
+    let (mut disk, mut machine) = (DurableLog::default(), AppliedState::default());
     let (mut values, mut sessions) = (BTreeMap::new(), BTreeMap::new());
     let (mut data, mut meta) = (None, None);
-    let mut place = |(name, value): (&Vec<u8>, &Vec<u8>)| -> Result<(), OpenError> {
-        let damaged = || OpenError::Damaged { part: format!("the row {name:?}") };
-        let row = Row::decoded(name).ok_or_else(damaged)?;
+    let mut load_row = |(name, value): (&Vec<u8>, &Vec<u8>)| -> Result<(), DatabaseOpenError> {
+        let corrupt = || DatabaseOpenError::Corrupt { part: format!("the row {name:?}") };
+        let row = RowKey::decode(name).ok_or_else(corrupt)?;
         match row.0 {
-            RowKind::Snapshot => data = Some(decoded(row, value)?),
-            RowKind::SnapshotMeta => meta = Some(decoded(row, value)?),
-            RowKind::Purged => disk.purged = Some(decoded(row, value)?),
-            RowKind::Membership => machine.membership = decoded(row, value)?,
-            RowKind::Value => drop(values.insert(Key(row.1 as u32), decoded(row, value)?)),
-            RowKind::Session => drop(sessions.insert(row.1, decoded(row, value)?)),
-            RowKind::Entry => drop(disk.log.insert(row.1, decoded(row, value)?)),
-            RowKind::Applied => machine.applied = Some(decoded(row, value)?),
-            RowKind::Committed => disk.committed = Some(decoded(row, value)?),
-            RowKind::Vote => disk.vote = Some(decoded(row, value)?),
+            RowKind::Snapshot => data = Some(decode_row(row, value)?),
+            RowKind::SnapshotMeta => meta = Some(decode_row(row, value)?),
+            RowKind::Purged => disk.purged = Some(decode_row(row, value)?),
+            RowKind::Membership => machine.membership = decode_row(row, value)?,
+            RowKind::Value => drop(values.insert(Key(row.1 as u32), decode_row(row, value)?)),
+            RowKind::Session => drop(sessions.insert(row.1, decode_row(row, value)?)),
+            RowKind::Entry => drop(disk.log.insert(row.1, decode_row(row, value)?)),
+            RowKind::Applied => machine.applied = Some(decode_row(row, value)?),
+            RowKind::Committed => disk.committed = Some(decode_row(row, value)?),
+            RowKind::Vote => disk.vote = Some(decode_row(row, value)?),
         }
         Ok(())
     };
     database.read(|rows| {
         let is_entry = |name: &Vec<u8>| name.first() == Some(&(RowKind::Entry as u8));
         let last = rows.keys().rfind(|name| is_entry(name));
-        let is_wanted = |name: &Vec<u8>| is_log_whole || !is_entry(name) || Some(name) == last;
-        rows.iter().filter(|(name, _)| is_wanted(name)).try_for_each(&mut place)
+        let is_wanted = |name: &Vec<u8>| with_full_log || !is_entry(name) || Some(name) == last;
+        rows.iter().filter(|(name, _)| is_wanted(name)).try_for_each(&mut load_row)
     })?;
     disk.snapshot = meta.zip(data).map(|(meta, data)| StoredSnapshot { meta, data });
-    machine.store = Store::from_parts(values, sessions);
+    machine.store = KvStore::from_parts(values, sessions);
     Ok((disk, machine))
 }
 
-/// Writes changes, all or none of them.
+/// Writes `changes` atomically.
 ///
 /// # Errors
-/// When the disk refuses.
-pub fn write<E: Engine>(database: &Database, changes: Vec<Change<E>>) -> io::Result<()> {
+/// Returns an error if the disk fails or is full.
+pub fn write<E: EngineTypes>(database: &Database, changes: Vec<StateChange<E>>) -> io::Result<()> {
     let mut rows = Vec::with_capacity(2 * changes.len());
-    changes.iter().for_each(|change| add(change, &mut rows));
+    changes.iter().for_each(|change| push_row_changes(change, &mut rows));
     database.write(rows)
 }
 
-/// Adds what a change does to the rows.
-fn add<E: Engine>(change: &Change<E>, rows: &mut Vec<database::Change>) {
+/// Appends the row changes that implement `change`.
+fn push_row_changes<E: EngineTypes>(change: &StateChange<E>, rows: &mut Vec<database::RowChange>) {
     match change {
-        Change::Vote(vote) => rows.push(Row(RowKind::Vote, 0).set(vote)),
-        Change::Committed(Some(committed)) => rows.push(Row(RowKind::Committed, 0).set(committed)),
-        Change::Committed(None) => rows.push(Row(RowKind::Committed, 0).remove_from()),
-        Change::Append(entries) => {
-            rows.extend(entries.iter().map(|entry| Row(RowKind::Entry, E::index(&E::position(entry))).set(entry)));
+        StateChange::Vote(vote) => rows.push(RowKey(RowKind::Vote, 0).set(vote)),
+        StateChange::Committed(Some(committed)) => rows.push(RowKey(RowKind::Committed, 0).set(committed)),
+        StateChange::Committed(None) => rows.push(RowKey(RowKind::Committed, 0).remove_from()),
+        StateChange::Append(entries) => {
+            rows.extend(entries.iter().map(|entry| RowKey(RowKind::Entry, E::index(&E::position(entry))).set(entry)));
         }
-        Change::Truncate(from) => rows.push(Row(RowKind::Entry, *from).remove_from()),
-        Change::Purge(upto) => {
-            rows.push(Row(RowKind::Entry, 0).remove_upto(E::index(upto)));
-            rows.push(Row(RowKind::Purged, 0).set(upto));
+        StateChange::Truncate(from) => rows.push(RowKey(RowKind::Entry, *from).remove_from()),
+        StateChange::Purge(upto) => {
+            rows.push(RowKey(RowKind::Entry, 0).remove_through(E::index(upto)));
+            rows.push(RowKey(RowKind::Purged, 0).set(upto));
         }
-        Change::Apply(effects) => apply(effects, rows),
-        Change::Machine(machine) => {
-            rows.extend([RowKind::Value, RowKind::Session].map(|kind| Row(kind, 0).remove_from()));
-            let effects = Effects {
-                upto: machine.applied,
+        StateChange::Apply(effects) => push_effects(effects, rows),
+        StateChange::ReplaceState(machine) => {
+            rows.extend([RowKind::Value, RowKind::Session].map(|kind| RowKey(kind, 0).remove_from()));
+            let effects = ApplyEffects {
+                last_applied: machine.applied,
                 membership: Some(machine.membership.clone()),
                 values: machine.store.values().iter().map(|(key, value)| (*key, Some(*value))).collect(),
                 sessions: machine.store.sessions().iter().map(|(id, session)| (*id, *session)).collect(),
             };
-            apply::<E>(&effects, rows);
+            push_effects::<E>(&effects, rows);
         }
-        Change::Snapshot(snapshot) => {
-            rows.push(Row(RowKind::SnapshotMeta, 0).set(&snapshot.meta));
-            rows.push(Row(RowKind::Snapshot, 0).set(&snapshot.data));
+        StateChange::Snapshot(snapshot) => {
+            rows.push(RowKey(RowKind::SnapshotMeta, 0).set(&snapshot.meta));
+            rows.push(RowKey(RowKind::Snapshot, 0).set(&snapshot.data));
         }
     }
 }
 
-fn apply<E: Engine>(effects: &Effects<E>, rows: &mut Vec<database::Change>) {
+fn push_effects<E: EngineTypes>(effects: &ApplyEffects<E>, rows: &mut Vec<database::RowChange>) {
     rows.extend(effects.values.iter().map(|(key, value)| {
-        let row = Row(RowKind::Value, u64::from(key.0));
-        value.as_ref().map_or_else(|| row.remove_upto(row.1), |value| row.set(value))
+        let row = RowKey(RowKind::Value, u64::from(key.0));
+        value.as_ref().map_or_else(|| row.remove_through(row.1), |value| row.set(value))
     }));
-    rows.extend(effects.sessions.iter().map(|(id, session)| Row(RowKind::Session, *id).set(session)));
-    rows.extend(effects.membership.as_ref().map(|members| Row(RowKind::Membership, 0).set(members)));
-    rows.extend(effects.upto.as_ref().map(|upto| Row(RowKind::Applied, 0).set(upto)));
+    rows.extend(effects.sessions.iter().map(|(id, session)| RowKey(RowKind::Session, *id).set(session)));
+    rows.extend(effects.membership.as_ref().map(|members| RowKey(RowKind::Membership, 0).set(members)));
+    rows.extend(effects.last_applied.as_ref().map(|upto| RowKey(RowKind::Applied, 0).set(upto)));
 }

@@ -1,16 +1,16 @@
-//! Shared by the systems that keep their data on the host's disk.
+//! Storage components shared by the systems that keep their data on the host's disk.
 //!
 //! * [`write_queue`]: group commit.
-//! * [`database`]: rows on a disk. [`rows`]: named by a system. [`states`]: the states of a cluster's nodes, kept as rows.
-//! * [`durable`]: the state of a node that replicates a log, as plain data. [`layout`]: its rows.
-//! * [`survey`]: what a node would find if the power went now.
-//! * [`process`]: a node that starts again after its storage has failed.
+//! * [`database`]: a journaled row store. [`rows`]: typed access to rows. [`node_states`]: node state stored as rows.
+//! * [`durable`]: the state of a log-replicating node, as plain data. [`layout`]: its on-disk layout.
+//! * [`durability_probe`]: records the state that would survive a power loss.
+//! * [`supervisor`]: restarts a node after its storage has failed.
 
 pub mod database;
+pub mod durability_probe;
 pub mod durable;
 pub mod layout;
-pub mod process;
+pub mod node_states;
 pub mod rows;
-pub mod states;
-pub mod survey;
+pub mod supervisor;
 pub mod write_queue;

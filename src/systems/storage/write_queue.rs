@@ -1,87 +1,86 @@
-//! Group commit, on the way to the journal of a [database](Database): changes are queued, and made durable together while the disk
-//! takes its time.
+//! Group commit for a [database](Database): changes are queued and made durable in batches.
 //!
-//! A change is visible in the node's memory at once, and is queued here. A task that must not go on before the change
-//! is durable requests a flush. The first request starts it: everything that is queued is written, and synced when the disk has
-//! taken its time. What is queued meanwhile waits for the next one. If the power goes before the sync, all of it may have
-//! happened or nothing.
+//! A change is visible in the node's memory immediately and is queued here. A task that must wait for durability
+//! requests a flush. The first request starts one: all queued changes are written, then synced after the disk's
+//! latency. Changes queued in the meantime wait for the next flush. If power fails before the sync, either the whole
+//! batch survives or none of it.
 
 use super::database::Database;
 use crate::host::{Host, lock};
-use crate::trace::What;
+use crate::trace::EventKind;
 use std::io;
 use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
-/// Called once everything queued before is durable, or with the reason why it is not.
+/// A callback that runs once all previously queued changes are durable, or the flush has failed.
 type Waiter = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// Writes changes, all or none of them.
-pub type Write<C> = fn(&Database, Vec<C>) -> io::Result<()>;
+/// A function that writes a batch of changes atomically.
+pub type WriteBatchFn<C> = fn(&Database, Vec<C>) -> io::Result<()>;
 
-/// What a disk would hold if the power went before these changes are written: events that tell it.
-type Survey<C> = Arc<dyn Fn(&Database, &[C]) -> Option<[What; 2]> + Send + Sync>;
+/// A function that returns events describing what would survive a power loss before these changes are written.
+type DurabilityProbe<C> = Arc<dyn Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync>;
 
-/// What a node does about a disk that fails.
+/// A node's reaction to a failed flush.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failures {
-    /// It writes nothing more.
-    Final,
-    /// It goes on as if nothing had happened.
-    Ignored,
+pub enum FlushFailurePolicy {
+    /// All later writes fail.
+    Stop,
+    /// The node continues as if the flush had succeeded.
+    Ignore,
 }
 
-/// The way to a node's disk, for changes of a type that the system chooses.
+/// A group-commit queue for a node's disk. `C` is the system's change type.
 pub struct WriteQueue<C> {
     host: Host,
     database: Arc<Database>,
-    write: Write<C>,
-    failures: Failures,
-    survey: Option<Survey<C>>,
-    queued: Arc<Mutex<Queued<C>>>,
+    write: WriteBatchFn<C>,
+    failure_policy: FlushFailurePolicy,
+    probe: Option<DurabilityProbe<C>>,
+    queued: Arc<Mutex<QueueState<C>>>,
 }
 
 // A derived impl would require changes to be cloneable.
 impl<C> Clone for WriteQueue<C> {
     fn clone(&self) -> WriteQueue<C> {
         let (host, database, queued) = (self.host.clone(), self.database.clone(), self.queued.clone());
-        let WriteQueue { write, failures, .. } = *self;
-        WriteQueue { host, database, write, failures, survey: self.survey.clone(), queued }
+        let WriteQueue { write, failure_policy, .. } = *self;
+        WriteQueue { host, database, write, failure_policy, probe: self.probe.clone(), queued }
     }
 }
 
-struct Queued<C> {
+struct QueueState<C> {
     changes: Vec<C>,
     waiters: Vec<Waiter>,
     is_flushing: bool,
-    /// Why nothing can be written any more: after a failed commit, memory and disk differ.
+    /// The error of a failed commit. Memory and disk then differ, so no further writes are allowed.
     failed: Option<String>,
 }
 
 impl<C: 'static> WriteQueue<C> {
-    /// Writes to `database`, on the disk of `host`.
-    pub fn new(host: Host, database: Database, write: Write<C>) -> WriteQueue<C> {
-        let (database, failures) = (Arc::new(database), Failures::Final);
-        let queued = Queued { changes: Vec::new(), waiters: Vec::new(), is_flushing: false, failed: None };
-        WriteQueue { host, database, write, failures, survey: None, queued: Arc::new(Mutex::new(queued)) }
+    /// Creates a queue that writes to `database` on the disk of `host`.
+    pub fn new(host: Host, database: Database, write: WriteBatchFn<C>) -> WriteQueue<C> {
+        let (database, failure_policy) = (Arc::new(database), FlushFailurePolicy::Stop);
+        let queued = QueueState { changes: Vec::new(), waiters: Vec::new(), is_flushing: false, failed: None };
+        WriteQueue { host, database, write, failure_policy, probe: None, queued: Arc::new(Mutex::new(queued)) }
     }
 
-    /// The same, with somebody who looks at the disk before each flush. What he sees is recorded just before the sync, when what is
-    /// durable is oldest.
-    pub fn surveyed(
+    /// Sets a probe that inspects the disk before each flush. Its events are recorded just before the sync, when the
+    /// durable state is oldest.
+    pub fn with_probe(
         self,
-        survey: impl Fn(&Database, &[C]) -> Option<[What; 2]> + Send + Sync + 'static,
+        probe: impl Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync + 'static,
     ) -> WriteQueue<C> {
-        WriteQueue { survey: Some(Arc::new(survey)), ..self }
+        WriteQueue { probe: Some(Arc::new(probe)), ..self }
     }
 
-    /// The same, with another answer to a disk that fails.
-    pub fn on_failure(self, failures: Failures) -> WriteQueue<C> {
-        WriteQueue { failures, ..self }
+    /// Sets the reaction to a failed flush.
+    pub fn with_failure_policy(self, failure_policy: FlushFailurePolicy) -> WriteQueue<C> {
+        WriteQueue { failure_policy, ..self }
     }
 
     /// Queues a change.
-    pub fn change(&self, change: C) {
+    pub fn push(&self, change: C) {
         lock(&self.queued).changes.push(change);
     }
 
@@ -101,12 +100,12 @@ impl<C: 'static> WriteQueue<C> {
     /// Waits until everything queued so far is durable.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// Returns an error if the disk fails or the process ends before the flush completes.
     pub async fn flushed(&self) -> io::Result<()> {
         let (done, is_done) = oneshot::channel();
-        // The waiting task may be gone.
+        // The receiver may have been dropped.
         self.flush(|result| drop(done.send(result)));
-        is_done.await.unwrap_or_else(|_| Err(io::Error::other("the process ended before the disk was done")))
+        is_done.await.unwrap_or_else(|_| Err(io::Error::other("the process ended before the flush completed")))
     }
 
     async fn run(&self) {
@@ -115,16 +114,16 @@ impl<C: 'static> WriteQueue<C> {
                 let mut queued = lock(&self.queued);
                 (std::mem::take(&mut queued.changes), std::mem::take(&mut queued.waiters), queued.failed.clone())
             };
-            let seen = self.survey.as_ref().and_then(|survey| survey(&self.database, &changes));
+            let probe_events = self.probe.as_ref().and_then(|probe| probe(&self.database, &changes));
             let written =
                 failed.map_or_else(|| (self.write)(&self.database, changes), |failed| Err(io::Error::other(failed)));
             self.host.sleep(self.host.disk_latency()).await;
-            // After a failure another process may have the disk by now.
-            let is_ours = written.is_ok() && self.database.is_usable();
-            seen.filter(|_| is_ours).into_iter().flatten().for_each(|what| self.host.record(what));
+            // After a failure, another process may own the disk by now.
+            let owns_disk = written.is_ok() && self.database.is_usable();
+            probe_events.filter(|_| owns_disk).into_iter().flatten().for_each(|event| self.host.record(event));
             let failed = match written.and_then(|()| self.database.sync()) {
-                Err(error) if self.failures == Failures::Ignored => {
-                    tracing::warn!("a flush failed: {error}");
+                Err(error) if self.failure_policy == FlushFailurePolicy::Ignore => {
+                    tracing::warn!("flush failed: {error}");
                     None
                 }
                 flushed => flushed.err().map(|error| error.to_string()),

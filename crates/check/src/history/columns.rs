@@ -1,195 +1,198 @@
-//! A history as a struct of arrays of integers: the input of the linearizability checker.
+//! Columnar (struct-of-arrays) histories, the input to the linearizability checker.
 //!
-//! A million operations take about 50 MB and no allocation per operation. Histories of other systems are read into this
-//! form as well, so a row says more than [`schism_trace::kv::Op`] can: a cas that failed without reporting what it found, a
-//! delete that reports whether there was a value, an append. Values and keys that are not small integers are interned
-//! in [`Labels`].
+//! One million operations take about 50 MB, with no allocation per operation. External histories are also read into
+//! this form, so a row is more expressive than [`schism_trace::kv::Op`]: it can hold a failed cas that does not report
+//! the value found, a delete that reports whether the key existed, or an append. Keys and values that are not small
+//! integers are interned in [`LabelTable`].
 
-use super::{History, Status};
+use super::{History, OperationStatus};
 use schism_trace::kv::{Op, Response};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The end of an operation whose outcome is unknown: it may take effect at any later time.
+/// The completion time of an indeterminate operation, which may take effect at any later time.
 pub const NEVER_NS: u64 = u64::MAX;
 
-/// The latest time a history may name, in nanoseconds (146 years): leaves room for tie-breaking bits.
-pub const LATEST_NS: u64 = 1 << 62;
+/// The maximum timestamp in a history, in nanoseconds (146 years). Leaves room for tie-breaking bits.
+pub const MAX_TIME_NS: u64 = 1 << 62;
 
-/// The client of the writes that stand for the keys' initial values ([`Columns::begin_with`]).
+/// The client ID of the synthetic writes that set initial values. See [`ColumnarHistory::add_initial_values`].
 pub(crate) const INITIAL_CLIENT: u32 = u32::MAX;
 
-/// An operation's request and what its answer told.
+/// A register operation together with its result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Call {
-    /// A read that returned this (`None`: absent). With an unknown outcome the value means nothing.
+pub enum RegisterCall {
+    /// A read and its result, with `None` for an absent key. The value is meaningless if the outcome is indeterminate.
     Get(Option<u64>),
     /// A write.
     Put(u64),
-    /// A delete that does not report whether there was a value.
+    /// A delete that does not report whether the key existed.
     Delete,
-    /// A delete that reports whether there was a value.
-    DeleteTold {
+    /// A delete that reports whether the key existed.
+    DeleteWithResult {
         /// Whether the key held a value.
         found: bool,
     },
-    /// A cas that matched, or whose outcome is unknown.
+    /// A cas that succeeded or whose outcome is indeterminate.
     Cas {
-        /// The value the key had to hold (`None`: absent).
+        /// The expected value, or `None` if the key was expected to be absent.
         expected: Option<u64>,
         /// The value written.
         new: u64,
     },
     /// A cas that did not match and wrote nothing.
     CasMismatch {
-        /// The value the key did not hold.
+        /// The expected value, which the key did not hold.
         expected: Option<u64>,
-        /// The value it would have written.
+        /// The value that would have been written.
         new: u64,
-        /// What the key held instead, if the store reported it (`Some(None)`: absent).
+        /// The actual value, if the store reported it. `Some(None)` means that the key was absent.
         found: Option<Option<u64>>,
     },
-    /// Text appended to the text the key holds; absence counts as empty. The number is the text's label.
+    /// An append to a string value, given by the label of the appended string. An absent key counts as the empty
+    /// string.
     Append(u64),
 }
 
-/// How an operation ended, without its answer.
+/// The completion type of an operation (Jepsen's `:type`), without its result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Ending {
-    /// Acknowledged.
+pub enum CompletionType {
+    /// The operation was acknowledged.
     Ok,
-    /// Definitely did not happen.
+    /// The operation definitely did not take effect.
     Fail,
-    /// Unknown: may take effect at any time after its invocation, or never.
+    /// The operation may take effect at any time after its invocation, or never.
     Info,
 }
 
-/// One operation, unpacked.
+/// One operation of a [`ColumnarHistory`], in unpacked form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Row {
-    /// The operation's id; unique in a history.
+pub struct OperationRow {
+    /// The operation ID. Unique within a history.
     pub id: u32,
-    /// The client that ran it.
+    /// The client that invoked the operation.
     pub client: u32,
-    /// The key it touched.
+    /// The key that the operation accesses.
     pub key: u32,
-    /// Its request and what its answer told.
-    pub call: Call,
-    /// When it was invoked, in nanoseconds.
+    /// The request and its result.
+    pub call: RegisterCall,
+    /// The invocation time, in nanoseconds.
     pub start_ns: u64,
-    /// When it was answered, in nanoseconds; [`NEVER_NS`] for an unknown outcome.
+    /// The completion time in nanoseconds, or [`NEVER_NS`] if the outcome is indeterminate.
     pub end_ns: u64,
-    /// How it ended.
-    pub ending: Ending,
+    /// The completion type.
+    pub completion: CompletionType,
 }
 
-/// The kind of a [`Call`] without its numbers.
+/// The discriminant of a [`RegisterCall`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-enum Kind {
+enum CallKind {
     Get,
     Put,
     Delete,
-    DeleteTold,
+    DeleteWithResult,
     Cas,
     CasMismatch,
     Append,
 }
 
-/// What an operation demands of the state and does to it, as bits. The engines look at nothing else.
+/// Bit flags that describe an operation's precondition and its effect on the register. The checking algorithms use only
+/// these flags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Effect(u8);
+pub(crate) struct EffectFlags(u8);
 
-impl Effect {
+impl EffectFlags {
     const OBSERVES: u8 = 1;
     const OBSERVES_ABSENT: u8 = 2;
     const NEGATED: u8 = 4;
     const WRITES: u8 = 8;
     const WRITES_ABSENT: u8 = 16;
     const OPTIONAL: u8 = 32;
-    const NEVER_HAPPENED: u8 = 64;
+    const FAILED: u8 = 64;
     const SPECIAL: u8 = 128;
 
     fn has(self, bit: u8) -> bool {
         self.0 & bit != 0
     }
-    /// Whether it saw a state: the value in `first`, or absence.
+    /// Returns `true` if the operation observed a state: the value in the `observed` column, or absence.
     pub(crate) fn observes(self) -> bool {
         self.has(Self::OBSERVES)
     }
-    /// Whether what it saw (or, if [`Effect::negated`], did not see) was absence.
+    /// Returns `true` if the observed state (or the excluded state, if [`EffectFlags::is_negated`]) is absence.
     pub(crate) fn observes_absent(self) -> bool {
         self.has(Self::OBSERVES_ABSENT)
     }
-    /// Whether it only knows what the state was *not*.
-    pub(crate) fn negated(self) -> bool {
+    /// Returns `true` if the operation only excludes a state.
+    pub(crate) fn is_negated(self) -> bool {
         self.has(Self::NEGATED)
     }
-    /// Whether it writes: the value in `second`, or absence.
+    /// Returns `true` if the operation writes the value in the `written` column, or absence.
     pub(crate) fn writes(self) -> bool {
         self.has(Self::WRITES)
     }
-    /// Whether it writes absence.
+    /// Returns `true` if the operation writes absence.
     pub(crate) fn writes_absent(self) -> bool {
         self.has(Self::WRITES_ABSENT)
     }
-    /// Whether it may not have happened.
-    pub(crate) fn optional(self) -> bool {
+    /// Returns `true` if the operation may not have taken effect.
+    pub(crate) fn is_optional(self) -> bool {
         self.has(Self::OPTIONAL)
     }
-    /// The same effect of an operation that may not have happened.
-    pub(crate) fn as_optional(self) -> Effect {
-        Effect(self.0 | Self::OPTIONAL)
+    /// Returns the same flags, marked as optional.
+    pub(crate) fn as_optional(self) -> EffectFlags {
+        EffectFlags(self.0 | Self::OPTIONAL)
     }
-    /// The effect of a write of what this operation observed, whatever was there before.
-    pub(crate) fn as_write_of_observed(self) -> Effect {
+    /// Returns the flags of an unconditional write of the state that this operation observed.
+    pub(crate) fn as_write_of_observed(self) -> EffectFlags {
         let absent = if self.observes_absent() { Self::WRITES_ABSENT } else { 0 };
-        Effect(Self::WRITES | absent | self.0 & Self::OPTIONAL)
+        EffectFlags(Self::WRITES | absent | self.0 & Self::OPTIONAL)
     }
-    /// Whether it definitely did not happen.
-    pub(crate) fn never_happened(self) -> bool {
-        self.has(Self::NEVER_HAPPENED)
+    /// Returns `true` if the operation definitely did not take effect.
+    pub(crate) fn is_failed(self) -> bool {
+        self.has(Self::FAILED)
     }
-    /// Whether it is an append, or has an answer that no state explains (a cas that found what it expected, yet did not
-    /// match).
-    pub(crate) fn special(self) -> bool {
+    /// Returns `true` for an append, or for a result that no state explains (a cas that found its expected value yet
+    /// failed).
+    pub(crate) fn is_special(self) -> bool {
         self.has(Self::SPECIAL)
     }
 }
 
-/// What a nemesis did, for pictures.
+/// A nemesis action, shown on timelines.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mark {
-    /// When it began, in nanoseconds.
+pub struct NemesisEvent {
+    /// The start time, in nanoseconds.
     pub at_ns: u64,
-    /// What it is called.
-    pub what: String,
+    /// The name of the action.
+    pub name: String,
 }
 
-/// Keys, clients and values that are not small integers, by the number that stands for them. A text never equals what it spells:
-/// `"5"` and `5` are different values.
+/// Interning tables for keys, clients and values that are not small integers.
+///
+/// A string never equals the number that it spells: `"5"` and `5` are different values.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Labels {
+pub struct LabelTable {
     /// Interned values.
     pub values: BTreeMap<u64, Label>,
     /// Interned keys.
     pub keys: BTreeMap<u32, Label>,
-    /// Clients that have names.
+    /// Interned client names.
     pub clients: BTreeMap<u32, Label>,
 }
 
-/// What an interned number stands for.
+/// An interned key, client name or value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
-    /// A text.
+    /// A string.
     Text(String),
-    /// Anything else, as it is spelt: a number that is negative or too big, `true`, a keyword, a list.
+    /// Any other value in its source form, such as a negative or large number, `true`, a keyword or a list.
     Other(String),
 }
 
 impl Label {
-    /// The text itself, or the spelling.
-    pub(crate) fn spelling(&self) -> &str {
+    /// Returns the string, or the source form of any other value.
+    pub(crate) fn as_str(&self) -> &str {
         match self {
             Label::Text(text) | Label::Other(text) => text,
         }
@@ -197,15 +200,20 @@ impl Label {
 }
 
 impl fmt::Display for Label {
-    /// Texts that could be mistaken for another value are quoted.
+    /// Quotes strings that could be mistaken for another value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Label::Text(text) => {
-                let plain = text.starts_with(|first: char| first.is_alphabetic() || first == '_');
-                let key_number =
+                let is_plain = text.starts_with(|first: char| first.is_alphabetic() || first == '_');
+                let is_key_number =
                     text.strip_prefix('k').is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit()));
-                let word = matches!(text.as_str(), "true" | "false" | "nil" | "null" | "absent" | "absence");
-                match plain && !key_number && !word && !text.contains(['"', '\\']) && !text.contains(char::is_control) {
+                let is_keyword = matches!(text.as_str(), "true" | "false" | "nil" | "null" | "absent" | "absence");
+                match is_plain
+                    && !is_key_number
+                    && !is_keyword
+                    && !text.contains(['"', '\\'])
+                    && !text.contains(char::is_control)
+                {
                     true => f.write_str(text),
                     false => write!(f, "{}", serde_json::Value::from(text.as_str())),
                 }
@@ -215,245 +223,260 @@ impl fmt::Display for Label {
     }
 }
 
-impl Labels {
-    /// Labels count from here, so they never collide with a number that stands for itself.
-    pub const FIRST: u64 = 1 << 63;
+impl LabelTable {
+    /// The first label ID. Smaller numbers represent themselves.
+    pub const FIRST_ID: u64 = 1 << 63;
 
-    /// The number that stands for a text. Linear in the number of labels; readers of files keep a map of their own.
-    pub(crate) fn text(&mut self, text: &str) -> u64 {
-        self.value(Label::Text(text.to_owned()))
+    /// Interns a string and returns its ID. Takes linear time, so parsers keep their own index.
+    pub(crate) fn intern_text(&mut self, text: &str) -> u64 {
+        self.intern_value(Label::Text(text.to_owned()))
     }
 
-    /// The number that stands for a value. Linear in the number of labels.
-    pub(crate) fn value(&mut self, label: Label) -> u64 {
+    /// Interns a value and returns its ID. Takes linear time.
+    pub(crate) fn intern_value(&mut self, label: Label) -> u64 {
         if let Some((number, _)) = self.values.iter().find(|(_, known)| **known == label) {
             return *number;
         }
-        let number = Labels::FIRST + self.values.len() as u64;
+        let number = LabelTable::FIRST_ID + self.values.len() as u64;
         self.values.insert(number, label);
         number
     }
 
-    /// A value's text, or its spelling.
-    pub(crate) fn spelling(&self, value: u64) -> String {
-        self.values.get(&value).map_or_else(|| value.to_string(), |label| label.spelling().to_owned())
+    /// Returns the unquoted text of a value.
+    pub(crate) fn raw_text(&self, value: u64) -> String {
+        self.values.get(&value).map_or_else(|| value.to_string(), |label| label.as_str().to_owned())
     }
 
-    /// The number a text spells, if it is the usual spelling of a number below [`Labels::FIRST`].
-    pub(crate) fn number(text: &str) -> Option<u64> {
-        let usual = text == "0" || text.starts_with(|first: char| matches!(first, '1'..='9'));
-        text.parse().ok().filter(|number| usual && *number < Labels::FIRST)
+    /// Parses `intern_text` if it is the canonical decimal form of a number below [`LabelTable::FIRST_ID`].
+    pub(crate) fn parse_number(text: &str) -> Option<u64> {
+        let is_canonical = text == "0" || text.starts_with(|first: char| matches!(first, '1'..='9'));
+        text.parse().ok().filter(|number| is_canonical && *number < LabelTable::FIRST_ID)
     }
 }
 
-/// All operations of a history, in order of invocation.
+/// A register history stored as parallel arrays, in order of invocation.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Columns {
-    /// Operation ids.
+pub struct ColumnarHistory {
     pub(crate) ids: Vec<u32>,
-    /// Clients.
     pub(crate) clients: Vec<u32>,
-    /// Keys.
     pub(crate) keys: Vec<u32>,
-    kinds: Vec<Kind>,
-    /// What each operation demands and does.
-    pub(crate) effects: Vec<Effect>,
-    /// Values observed, where [`Effect::observes`] and not [`Effect::observes_absent`].
-    pub(crate) first: Vec<u64>,
-    /// Values written, where [`Effect::writes`] and not [`Effect::writes_absent`].
-    pub(crate) second: Vec<u64>,
-    /// Invocations, in nanoseconds.
+    kinds: Vec<CallKind>,
+    pub(crate) effects: Vec<EffectFlags>,
+    /// The observed values. Valid if [`EffectFlags::observes`] and not [`EffectFlags::observes_absent`].
+    pub(crate) observed: Vec<u64>,
+    /// The written values. Valid if [`EffectFlags::writes`] and not [`EffectFlags::writes_absent`].
+    pub(crate) written: Vec<u64>,
+    /// The invocation times, in nanoseconds.
     pub(crate) starts: Vec<u64>,
-    /// Completions, in nanoseconds; [`NEVER_NS`] where unknown.
+    /// The completion times in nanoseconds, or [`NEVER_NS`] for indeterminate operations.
     pub(crate) ends: Vec<u64>,
-    /// The requests of cas operations that did not match: (row, expected, new), ascending.
+    /// The arguments of failed cas operations as `(row, expected, new)`, sorted by row.
     mismatches: Vec<(u32, Option<u64>, u64)>,
-    /// Texts behind interned numbers.
-    pub labels: Labels,
-    /// What a nemesis did meanwhile, in order of time.
-    pub marks: Vec<Mark>,
+    /// The interned keys, clients and values.
+    pub labels: LabelTable,
+    /// The nemesis actions, in chronological order.
+    pub nemesis_events: Vec<NemesisEvent>,
 }
 
-impl Columns {
-    /// Empty columns with room for this many operations.
+impl ColumnarHistory {
+    /// Creates an empty history with capacity for the given number of operations.
     pub fn with_capacity(operations: usize) -> Self {
-        Columns {
+        ColumnarHistory {
             ids: Vec::with_capacity(operations),
             clients: Vec::with_capacity(operations),
             keys: Vec::with_capacity(operations),
             kinds: Vec::with_capacity(operations),
             effects: Vec::with_capacity(operations),
-            first: Vec::with_capacity(operations),
-            second: Vec::with_capacity(operations),
+            observed: Vec::with_capacity(operations),
+            written: Vec::with_capacity(operations),
             starts: Vec::with_capacity(operations),
             ends: Vec::with_capacity(operations),
-            ..Columns::default()
+            ..ColumnarHistory::default()
         }
     }
 
-    /// How many operations there are, failed ones included.
+    /// Returns the number of operations, including failed ones.
     pub fn len(&self) -> usize {
         self.ids.len()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if the history has no operations.
     pub fn is_empty(&self) -> bool {
         self.ids.is_empty()
     }
 
-    /// Appends an operation. If an acknowledged operation ends before it starts, its end is set to its start. (Readers
-    /// of files refuse such a line instead.)
-    pub fn push(&mut self, row: Row) {
+    /// Appends an operation.
+    ///
+    /// A completion time before the invocation time is clamped to the invocation time. The file parsers reject such
+    /// input instead.
+    pub fn push(&mut self, row: OperationRow) {
         let absent = |value: Option<u64>, bit: u8| if value.is_none() { bit } else { 0 };
-        let (kind, mut effect, first, second) = match row.call {
-            // Without an acknowledgement there is no answer, whatever the row contains.
-            Call::Get(_) if row.ending != Ending::Ok => (Kind::Get, Effect::OBSERVES | Effect::OBSERVES_ABSENT, 0, 0),
-            Call::Get(out) => (Kind::Get, Effect::OBSERVES | absent(out, Effect::OBSERVES_ABSENT), out.unwrap_or(0), 0),
-            Call::Put(value) => (Kind::Put, Effect::WRITES, 0, value),
-            Call::Delete => (Kind::Delete, Effect::WRITES | Effect::WRITES_ABSENT, 0, 0),
-            Call::DeleteTold { found: true } => {
-                let seen = Effect::OBSERVES | Effect::OBSERVES_ABSENT | Effect::NEGATED;
-                (Kind::DeleteTold, seen | Effect::WRITES | Effect::WRITES_ABSENT, 0, 0)
+        let (kind, mut effect, observed, written) = match row.call {
+            // An unacknowledged read has no result, regardless of the row's contents.
+            RegisterCall::Get(_) if row.completion != CompletionType::Ok => {
+                (CallKind::Get, EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT, 0, 0)
             }
-            Call::DeleteTold { found: false } => (Kind::DeleteTold, Effect::OBSERVES | Effect::OBSERVES_ABSENT, 0, 0),
-            Call::Cas { expected, new } => {
-                let seen = Effect::OBSERVES | absent(expected, Effect::OBSERVES_ABSENT);
-                (Kind::Cas, seen | Effect::WRITES, expected.unwrap_or(0), new)
+            RegisterCall::Get(out) => {
+                (CallKind::Get, EffectFlags::OBSERVES | absent(out, EffectFlags::OBSERVES_ABSENT), out.unwrap_or(0), 0)
             }
-            Call::CasMismatch { expected, new, found } => {
+            RegisterCall::Put(value) => (CallKind::Put, EffectFlags::WRITES, 0, value),
+            RegisterCall::Delete => (CallKind::Delete, EffectFlags::WRITES | EffectFlags::WRITES_ABSENT, 0, 0),
+            RegisterCall::DeleteWithResult { found: true } => {
+                let seen = EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT | EffectFlags::NEGATED;
+                (CallKind::DeleteWithResult, seen | EffectFlags::WRITES | EffectFlags::WRITES_ABSENT, 0, 0)
+            }
+            RegisterCall::DeleteWithResult { found: false } => {
+                (CallKind::DeleteWithResult, EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT, 0, 0)
+            }
+            RegisterCall::Cas { expected, new } => {
+                let seen = EffectFlags::OBSERVES | absent(expected, EffectFlags::OBSERVES_ABSENT);
+                (CallKind::Cas, seen | EffectFlags::WRITES, expected.unwrap_or(0), new)
+            }
+            RegisterCall::CasMismatch { expected, new, found } => {
                 self.mismatches.push((self.len() as u32, expected, new));
                 let seen = found.unwrap_or(expected);
-                let mut effect = Effect::OBSERVES | absent(seen, Effect::OBSERVES_ABSENT);
+                let mut effect = EffectFlags::OBSERVES | absent(seen, EffectFlags::OBSERVES_ABSENT);
                 if found.is_none() {
-                    effect |= Effect::NEGATED;
+                    effect |= EffectFlags::NEGATED;
                 } else if found == Some(expected) {
-                    effect |= Effect::SPECIAL;
+                    effect |= EffectFlags::SPECIAL;
                 }
-                (Kind::CasMismatch, effect, seen.unwrap_or(0), new)
+                (CallKind::CasMismatch, effect, seen.unwrap_or(0), new)
             }
-            Call::Append(text) => (Kind::Append, Effect::WRITES | Effect::SPECIAL, 0, text),
+            RegisterCall::Append(text) => (CallKind::Append, EffectFlags::WRITES | EffectFlags::SPECIAL, 0, text),
         };
-        effect |= match row.ending {
-            Ending::Ok => 0,
-            Ending::Fail => Effect::NEVER_HAPPENED,
-            Ending::Info => Effect::OPTIONAL,
+        effect |= match row.completion {
+            CompletionType::Ok => 0,
+            CompletionType::Fail => EffectFlags::FAILED,
+            CompletionType::Info => EffectFlags::OPTIONAL,
         };
         self.ids.push(row.id);
         self.clients.push(row.client);
         self.keys.push(row.key);
         self.kinds.push(kind);
-        self.effects.push(Effect(effect));
-        self.first.push(first);
-        self.second.push(second);
-        let start = row.start_ns.min(LATEST_NS);
+        self.effects.push(EffectFlags(effect));
+        self.observed.push(observed);
+        self.written.push(written);
+        let start = row.start_ns.min(MAX_TIME_NS);
         self.starts.push(start);
-        self.ends.push(match row.ending {
-            Ending::Info => NEVER_NS,
-            Ending::Ok | Ending::Fail => row.end_ns.clamp(start, LATEST_NS),
+        self.ends.push(match row.completion {
+            CompletionType::Info => NEVER_NS,
+            CompletionType::Ok | CompletionType::Fail => row.end_ns.clamp(start, MAX_TIME_NS),
         });
     }
 
-    /// The operation at `index`, unpacked.
+    /// Returns the operation at `index`.
     ///
     /// # Panics
-    /// If `index` is not below [`Columns::len`].
-    pub fn row(&self, index: usize) -> Row {
+    /// Panics if `index` is out of bounds.
+    pub fn row(&self, index: usize) -> OperationRow {
         let effect = self.effects[index];
-        let first = (!effect.observes_absent()).then_some(self.first[index]);
-        let second = self.second[index];
+        let observed = (!effect.observes_absent()).then_some(self.observed[index]);
+        let written = self.written[index];
         let call = match self.kinds[index] {
-            Kind::Get => Call::Get(first),
-            Kind::Put => Call::Put(second),
-            Kind::Delete => Call::Delete,
-            Kind::DeleteTold => Call::DeleteTold { found: effect.negated() },
-            Kind::Cas => Call::Cas { expected: first, new: second },
-            Kind::CasMismatch => {
+            CallKind::Get => RegisterCall::Get(observed),
+            CallKind::Put => RegisterCall::Put(written),
+            CallKind::Delete => RegisterCall::Delete,
+            CallKind::DeleteWithResult => RegisterCall::DeleteWithResult { found: effect.is_negated() },
+            CallKind::Cas => RegisterCall::Cas { expected: observed, new: written },
+            CallKind::CasMismatch => {
                 let at = self.mismatches.binary_search_by_key(&(index as u32), |entry| entry.0);
-                let (_, expected, new) = self.mismatches[at.expect("every mismatch is recorded by push")];
-                Call::CasMismatch { expected, new, found: (!effect.negated()).then_some(first) }
+                let (_, expected, new) = self.mismatches[at.expect("`push` should record every mismatch")];
+                RegisterCall::CasMismatch { expected, new, found: (!effect.is_negated()).then_some(observed) }
             }
-            Kind::Append => Call::Append(second),
+            CallKind::Append => RegisterCall::Append(written),
         };
-        let ending = match (effect.never_happened(), effect.optional()) {
-            (true, _) => Ending::Fail,
-            (_, true) => Ending::Info,
-            _ => Ending::Ok,
+        let completion = match (effect.is_failed(), effect.is_optional()) {
+            (true, _) => CompletionType::Fail,
+            (_, true) => CompletionType::Info,
+            _ => CompletionType::Ok,
         };
-        Row {
+        OperationRow {
             id: self.ids[index],
             client: self.clients[index],
             key: self.keys[index],
             call,
             start_ns: self.starts[index],
             end_ns: self.ends[index],
-            ending,
+            completion,
         }
     }
 
-    /// All operations, unpacked, in order.
-    pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
+    /// Returns an iterator over the operations, in order.
+    pub fn rows(&self) -> impl Iterator<Item = OperationRow> + '_ {
         (0..self.len()).map(|index| self.row(index))
     }
 
-    /// The row of the operation with this id. Linear where ids are not the row numbers.
-    pub fn find(&self, id: u32) -> Option<usize> {
+    /// Returns the index of the operation with the given ID. Takes linear time unless IDs equal row indices.
+    pub fn index_of(&self, id: u32) -> Option<usize> {
         if self.ids.get(id as usize) == Some(&id) {
             return Some(id as usize);
         }
         self.ids.iter().position(|other| *other == id)
     }
 
-    /// Gives keys values before the first operation: adds for each an acknowledged write by [`INITIAL_CLIENT`] that was
-    /// over before the first operation began. A history that begins at time 0 is shifted by a nanosecond to make room.
-    pub(crate) fn begin_with(&mut self, initial: &[(u32, u64)]) {
+    /// Sets initial values by adding, for each key, an acknowledged write by [`INITIAL_CLIENT`] that completes before
+    /// the first operation starts.
+    ///
+    /// A history that starts at time 0 is shifted by one nanosecond to make room.
+    pub(crate) fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
         if !initial.is_empty() && self.starts.contains(&0) {
-            let later = |ns: &mut u64| *ns = if *ns == NEVER_NS { NEVER_NS } else { (*ns + 1).min(LATEST_NS) };
-            let marks = self.marks.iter_mut().map(|mark| &mut mark.at_ns);
+            let later = |ns: &mut u64| *ns = if *ns == NEVER_NS { NEVER_NS } else { (*ns + 1).min(MAX_TIME_NS) };
+            let marks = self.nemesis_events.iter_mut().map(|mark| &mut mark.at_ns);
             self.starts.iter_mut().chain(&mut self.ends).chain(marks).for_each(later);
         }
-        // If ids are row numbers, the new ones are too.
-        let mut id = self.ids.iter().max().map_or(0, |most| most.saturating_add(1));
+        // If IDs equal row indices, the new IDs do too.
+        let mut id = self.ids.iter().max().map_or(0, |max| max.saturating_add(1));
         for (key, value) in initial {
-            let call = Call::Put(*value);
-            self.push(Row { id, client: INITIAL_CLIENT, key: *key, call, start_ns: 0, end_ns: 0, ending: Ending::Ok });
+            let call = RegisterCall::Put(*value);
+            self.push(OperationRow {
+                id,
+                client: INITIAL_CLIENT,
+                key: *key,
+                call,
+                start_ns: 0,
+                end_ns: 0,
+                completion: CompletionType::Ok,
+            });
             id = id.saturating_add(1);
         }
     }
 
-    /// A value as people write it: its label, or the number itself. Different values are written differently.
-    pub(crate) fn value_text(&self, value: u64) -> String {
+    /// Formats a value as its label or number. Distinct values have distinct output.
+    pub(crate) fn format_value(&self, value: u64) -> String {
         self.labels.values.get(&value).map_or_else(|| value.to_string(), Label::to_string)
     }
 
-    /// A client as people write it: `client 3`, or `client alice`.
-    pub(crate) fn client_text(&self, client: u32) -> String {
+    /// Formats a client, for example `client 3` or `client alice`.
+    pub(crate) fn format_client(&self, client: u32) -> String {
         let name = self.labels.clients.get(&client);
         name.map_or_else(|| format!("client {client}"), |label| format!("client {label}"))
     }
 
-    /// A key as people write it: its label, or `k7` for key 7. Different keys are written differently.
-    pub fn key_text(&self, key: u32) -> String {
+    /// Formats a key as its label, or as `k7` for key 7. Distinct keys have distinct output.
+    pub fn format_key(&self, key: u32) -> String {
         self.labels.keys.get(&key).map_or_else(|| format!("k{key}"), Label::to_string)
     }
 }
 
-impl From<&History> for Columns {
+impl From<&History> for ColumnarHistory {
     fn from(history: &History) -> Self {
-        let mut columns = Columns::with_capacity(history.operations.len());
+        let mut columns = ColumnarHistory::with_capacity(history.operations.len());
         for operation in &history.operations {
-            columns.push(Row {
+            columns.push(OperationRow {
                 id: operation.id,
                 client: operation.client,
                 key: operation.key().0,
-                call: call_of(operation.op, operation.outcome()),
+                call: to_call(operation.op, operation.outcome()),
                 start_ns: operation.start_ns,
                 end_ns: operation.end_ns,
-                ending: match operation.status {
-                    // It says as little as a failed one: that the key held one of all other values takes a search to use.
-                    Status::Ok { outcome: Response::Unmatched, .. } => Ending::Fail,
-                    Status::Ok { .. } => Ending::Ok,
-                    Status::Fail => Ending::Fail,
-                    Status::Info => Ending::Info,
+                completion: match operation.status {
+                    // Treat this as failed: it only excludes one value, and using that information would require a
+                    // search.
+                    OperationStatus::Ok { outcome: Response::Unmatched, .. } => CompletionType::Fail,
+                    OperationStatus::Ok { .. } => CompletionType::Ok,
+                    OperationStatus::Fail => CompletionType::Fail,
+                    OperationStatus::Info => CompletionType::Info,
                 },
             });
         }
@@ -461,24 +484,24 @@ impl From<&History> for Columns {
     }
 }
 
-impl FromIterator<Row> for Columns {
-    fn from_iter<I: IntoIterator<Item = Row>>(rows: I) -> Self {
-        let mut columns = Columns::default();
+impl FromIterator<OperationRow> for ColumnarHistory {
+    fn from_iter<I: IntoIterator<Item = OperationRow>>(rows: I) -> Self {
+        let mut columns = ColumnarHistory::default();
         rows.into_iter().for_each(|row| columns.push(row));
         columns
     }
 }
 
-fn call_of(op: Op, outcome: Option<Response>) -> Call {
+fn to_call(op: Op, outcome: Option<Response>) -> RegisterCall {
     match (op, outcome) {
-        (Op::Get { .. }, Some(Response::Value(value))) => Call::Get(value),
-        (Op::Get { .. }, _) => Call::Get(None),
-        (Op::Put { value, .. }, _) => Call::Put(value),
-        (Op::Delete { .. }, _) => Call::Delete,
+        (Op::Get { .. }, Some(Response::Value(value))) => RegisterCall::Get(value),
+        (Op::Get { .. }, _) => RegisterCall::Get(None),
+        (Op::Put { value, .. }, _) => RegisterCall::Put(value),
+        (Op::Delete { .. }, _) => RegisterCall::Delete,
         (Op::Cas { expected, new, .. }, Some(Response::Mismatch { found })) => {
-            Call::CasMismatch { expected, new, found: Some(found) }
+            RegisterCall::CasMismatch { expected, new, found: Some(found) }
         }
-        (Op::Cas { expected, new, .. }, _) => Call::Cas { expected, new },
+        (Op::Cas { expected, new, .. }, _) => RegisterCall::Cas { expected, new },
     }
 }
 
@@ -487,43 +510,47 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_call_survives_packing() {
+    fn rows_round_trip_through_columns() {
         let calls = [
-            Call::Get(None),
-            Call::Get(Some(4)),
-            Call::Put(9),
-            Call::Delete,
-            Call::DeleteTold { found: true },
-            Call::DeleteTold { found: false },
-            Call::Cas { expected: None, new: 3 },
-            Call::Cas { expected: Some(0), new: 3 },
-            Call::CasMismatch { expected: Some(1), new: 2, found: None },
-            Call::CasMismatch { expected: None, new: 2, found: Some(Some(5)) },
-            Call::CasMismatch { expected: Some(1), new: 2, found: Some(None) },
-            Call::Append(7),
+            RegisterCall::Get(None),
+            RegisterCall::Get(Some(4)),
+            RegisterCall::Put(9),
+            RegisterCall::Delete,
+            RegisterCall::DeleteWithResult { found: true },
+            RegisterCall::DeleteWithResult { found: false },
+            RegisterCall::Cas { expected: None, new: 3 },
+            RegisterCall::Cas { expected: Some(0), new: 3 },
+            RegisterCall::CasMismatch { expected: Some(1), new: 2, found: None },
+            RegisterCall::CasMismatch { expected: None, new: 2, found: Some(Some(5)) },
+            RegisterCall::CasMismatch { expected: Some(1), new: 2, found: Some(None) },
+            RegisterCall::Append(7),
         ];
-        let rows: Vec<Row> = calls
+        let rows: Vec<OperationRow> = calls
             .iter()
             .enumerate()
             .flat_map(|(index, call)| {
-                [(Ending::Ok, 9), (Ending::Fail, 9), (Ending::Info, NEVER_NS)].map(|(ending, end_ns)| Row {
-                    id: index as u32,
-                    client: 1,
-                    key: 2,
-                    call: *call,
-                    start_ns: 3,
-                    end_ns,
-                    ending,
-                })
+                [(CompletionType::Ok, 9), (CompletionType::Fail, 9), (CompletionType::Info, NEVER_NS)].map(
+                    |(completion, end_ns)| OperationRow {
+                        id: index as u32,
+                        client: 1,
+                        key: 2,
+                        call: *call,
+                        start_ns: 3,
+                        end_ns,
+                        completion,
+                    },
+                )
             })
             .collect();
-        let columns: Columns = rows.iter().copied().collect();
-        let kept = |row: &Row| match row.call {
-            Call::Get(_) if row.ending != Ending::Ok => Row { call: Call::Get(None), ..*row },
+        let columns: ColumnarHistory = rows.iter().copied().collect();
+        let normalized = |row: &OperationRow| match row.call {
+            RegisterCall::Get(_) if row.completion != CompletionType::Ok => {
+                OperationRow { call: RegisterCall::Get(None), ..*row }
+            }
             _ => *row,
         };
         for (at, row) in rows.iter().enumerate() {
-            assert_eq!(columns.row(at), kept(row));
+            assert_eq!(columns.row(at), normalized(row));
         }
     }
 }

@@ -1,102 +1,103 @@
-//! The history: what clients saw, the input of every client-visible check.
+//! Histories: the operations that clients observed, and the input to every client-visible check.
 //!
-//! One entry spans all attempts of a command. Outcomes follow the field's convention (Jepsen): `ok`, `fail` (definitely
-//! did not happen), `info` (may take effect at any time after its invocation, or never). This folder knows no system,
-//! no network and no faults.
+//! One entry covers all attempts of a command. Outcomes follow Jepsen: `ok`, `fail` (definitely did not take effect)
+//! and `info` (may take effect at any time after its invocation, or never). This module is independent of systems,
+//! networks and faults.
 
 pub mod columns;
+#[doc(hidden)]
+pub mod escape;
 pub mod formats;
 pub mod transaction;
-#[doc(hidden)]
-pub mod visible;
 
-pub use columns::Columns;
+pub use columns::ColumnarHistory;
 
 use crate::sort::ColdSort;
 use schism_trace::HostId;
-use schism_trace::kv::{Key, Op, Response, Tag};
+use schism_trace::kv::{Key, Op, RequestId, Response};
 use serde::{Deserialize, Serialize};
 
-/// All operations of a run.
+/// All client operations of a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct History {
-    /// In order of invocation; ties in order of operation id.
+    /// The operations, ordered by invocation time and then by ID.
     pub operations: Vec<Operation>,
 }
 
-/// One operation as its client saw it.
+/// An operation as observed by its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// The operation's id in the script; unique in a history.
+    /// The operation's ID in the script. Unique within a history.
     pub id: u32,
-    /// The client that ran it.
+    /// The client that invoked the operation.
     pub client: u32,
-    /// The identity shared by all attempts; `tag.session` is the client *process*, which changes
-    /// after every unknown outcome.
-    pub tag: Tag,
+    /// The request ID shared by all attempts. Its `session` identifies the client *process*, which changes after every
+    /// indeterminate outcome.
+    pub tag: RequestId,
     /// The requested operation.
     pub op: Op,
-    /// When the script planned its start, in nanoseconds since the start of the run.
+    /// The scheduled start time, in nanoseconds since the start of the run.
     pub planned_ns: u64,
-    /// When the client invoked it (later than planned if the client was busy).
+    /// The invocation time in nanoseconds. Later than `planned_ns` if the client was busy.
     pub start_ns: u64,
-    /// When the client got its answer or gave up; for `info` the operation may still take effect later.
+    /// The time at which the client received a response or gave up, in nanoseconds. An `info` operation may still take
+    /// effect later.
     pub end_ns: u64,
-    /// How it ended.
-    pub status: Status,
-    /// How many attempts were sent.
+    /// The outcome of the operation.
+    pub status: OperationStatus,
+    /// The number of attempts sent.
     pub attempts: u32,
 }
 
-/// How an operation ended.
+/// The outcome of an operation: Jepsen's `ok`, `fail` or `info`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Status {
-    /// Acknowledged.
+pub enum OperationStatus {
+    /// The operation was acknowledged.
     Ok {
-        /// What it returned. A cas that did not match is `ok`: it read a value.
+        /// The response. A cas that did not match is `ok`, because it read a value.
         outcome: Response,
-        /// The node that acknowledged it, if known (an external history does not tell).
+        /// The node that acknowledged the operation, if known. External histories do not record it.
         by: Option<Acknowledger>,
     },
-    /// Definitely did not take effect: no attempt can have reached a node, or each was refused.
+    /// The operation definitely did not take effect: every attempt either reached no node or was rejected.
     Fail,
-    /// Unknown.
+    /// The outcome is indeterminate.
     Info,
 }
 
-/// The node that acknowledged an operation, and the term or epoch in which it acted as primary.
+/// The node that acknowledged an operation, and the term or epoch in which it was leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Acknowledger {
-    /// The node.
+    /// The acknowledging node.
     pub node: HostId,
-    /// Its term, epoch or takeover count.
+    /// The node's term, epoch or takeover count.
     pub term: u64,
 }
 
 impl Operation {
-    /// The key it touched.
+    /// Returns the key that the operation accesses.
     pub fn key(&self) -> Key {
         self.op.key()
     }
 
-    /// The outcome, if it was acknowledged.
+    /// Returns the response, if the operation was acknowledged.
     pub fn outcome(&self) -> Option<Response> {
         match self.status {
-            Status::Ok { outcome, .. } => Some(outcome),
-            Status::Fail | Status::Info => None,
+            OperationStatus::Ok { outcome, .. } => Some(outcome),
+            OperationStatus::Fail | OperationStatus::Info => None,
         }
     }
 
-    /// The node that acknowledged it, if it was acknowledged and the node is known.
+    /// Returns the node that acknowledged the operation, if there is one and it is known.
     pub fn acknowledger(&self) -> Option<Acknowledger> {
         match self.status {
-            Status::Ok { by, .. } => by,
-            Status::Fail | Status::Info => None,
+            OperationStatus::Ok { by, .. } => by,
+            OperationStatus::Fail | OperationStatus::Info => None,
         }
     }
 
-    /// Whether it was acknowledged and changed the store: a put, a delete, or a cas that matched.
+    /// Returns `true` for an acknowledged put, delete or successful cas.
     pub fn is_acknowledged_write(&self) -> bool {
         matches!(
             (self.op, self.outcome()),
@@ -104,9 +105,11 @@ impl Operation {
         )
     }
 
-    /// What it observed the key to hold: a get's value, a cas's expectation or what it found instead.
-    /// Outer `None`: it observed nothing.
-    pub fn observed(&self) -> Option<Option<u64>> {
+    /// Returns the value that the operation observed: the result of a get, the expected value of a successful cas, or
+    /// the value found by a failed cas.
+    ///
+    /// Returns `Some(None)` if the key was absent, and `None` if the operation observed nothing.
+    pub fn observed_value(&self) -> Option<Option<u64>> {
         match (self.op, self.outcome()?) {
             (_, Response::Value(value)) => Some(value),
             (Op::Cas { expected, .. }, Response::Swapped) => Some(expected),
@@ -117,7 +120,7 @@ impl Operation {
 }
 
 impl History {
-    /// Sorts operations by invocation, ties by id.
+    /// Sorts the operations by invocation time and then by ID.
     pub fn sort(&mut self) {
         self.operations.cold_sort_by_key(|operation| (operation.start_ns, operation.id));
     }

@@ -1,92 +1,96 @@
-//! Transactions on lists, reads of whole lists and appends to them, several of them in one step.
-//! And what their store promises about the order in which they seem to happen.
+//! List-append transactions and the consistency levels that a transactional store can promise.
+//!
+//! A transaction is a sequence of micro-operations, each of which reads a whole list or appends to one.
 
 use schism_trace::kv::{Key, Op, Value};
 use schism_trace::rng;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The values that an operation appends are its number with another digit, so that people see whose they are.
-const APPENDS: u64 = 10;
+/// The number of values reserved for each operation. An appended value is the operation number followed by one digit,
+/// which makes its origin easy to see.
+const VALUES_PER_OPERATION: u64 = 10;
 
-/// One step of a transaction.
+/// A micro-operation: one step of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Micro {
-    /// Read the list of a key.
+pub enum MicroOp {
+    /// Reads the list stored at a key.
     Read {
-        /// The key.
+        /// The key to read.
         key: Key,
-        /// What was read; empty until then.
+        /// The list that was read. Empty until the transaction completes.
         list: Vec<Value>,
     },
-    /// Put a value behind all others in the list of a key.
+    /// Appends a value to the list stored at a key.
     Append {
-        /// The key.
+        /// The key to append to.
         key: Key,
-        /// The value: no other append to this key has it.
+        /// The value, which is unique among the appends to this key.
         value: Value,
     },
 }
 
-impl Micro {
-    /// A read that has not been answered.
-    pub fn read(key: Key) -> Micro {
-        Micro::Read { key, list: Vec::new() }
+impl MicroOp {
+    /// Creates a read that has no result yet.
+    pub fn read(key: Key) -> MicroOp {
+        MicroOp::Read { key, list: Vec::new() }
     }
 
-    /// The key that it is about.
+    /// Returns the key that this micro-operation accesses.
     pub fn key(&self) -> Key {
         match *self {
-            Micro::Read { key, .. } | Micro::Append { key, .. } => key,
+            MicroOp::Read { key, .. } | MicroOp::Append { key, .. } => key,
         }
     }
 
-    /// Whether it changes a list.
+    /// Returns `true` if this is an append.
     pub fn is_append(&self) -> bool {
-        matches!(self, Micro::Append { .. })
+        matches!(self, MicroOp::Append { .. })
     }
 }
 
-/// The transaction that stands for a scripted operation on a key: with it or with a lower key, so that as many keys are in
-/// use as in the script. A get only reads, a put appends, a cas reads a key and appends to it
-/// or to another, and so does a delete. What is drawn follows from the operation's number, which shrinking leaves as it is.
-pub fn transaction(op: &Op, operation: u32) -> Vec<Micro> {
-    let draw = rng::hash_bytes(u64::from(operation), b"transaction");
+/// Derives a transaction from a scripted key-value operation.
+///
+/// A get only reads, a put appends, and a cas or delete reads a key and then appends. The transaction uses the
+/// operation's key and possibly a lower one, so it uses no more keys than the script. Random choices depend only on the
+/// number `operation`, which shrinking preserves.
+pub fn derive_transaction(op: &Op, operation: u32) -> Vec<MicroOp> {
+    let hash = rng::hash_bytes(u64::from(operation), b"transaction");
     let key = op.key();
-    let other = Key((draw >> 8) as u32 % (key.0 + 1));
-    let first = u64::from(operation) * APPENDS;
-    let append = |key: Key, count: u64| Micro::Append { key, value: first + count };
-    match (op, draw % 4) {
-        (Op::Get { .. }, 0 | 1) => vec![Micro::read(key)],
-        (Op::Get { .. }, _) => vec![Micro::read(key), Micro::read(other)],
+    let other = Key((hash >> 8) as u32 % (key.0 + 1));
+    let first = u64::from(operation) * VALUES_PER_OPERATION;
+    let append = |key: Key, count: u64| MicroOp::Append { key, value: first + count };
+    match (op, hash % 4) {
+        (Op::Get { .. }, 0 | 1) => vec![MicroOp::read(key)],
+        (Op::Get { .. }, _) => vec![MicroOp::read(key), MicroOp::read(other)],
         (Op::Put { .. }, 0) => vec![append(key, 0)],
         (Op::Put { .. }, 1) => vec![append(key, 0), append(other, 1)],
-        (Op::Put { .. }, 2) => vec![append(key, 0), Micro::read(other)],
-        (Op::Put { .. }, _) => vec![append(key, 0), append(key, 1), Micro::read(key)],
-        (Op::Cas { .. }, 0 | 1) => vec![Micro::read(key), append(key, 0)],
-        (Op::Cas { .. } | Op::Delete { .. }, _) => vec![Micro::read(other), append(key, 0)],
+        (Op::Put { .. }, 2) => vec![append(key, 0), MicroOp::read(other)],
+        (Op::Put { .. }, _) => vec![append(key, 0), append(key, 1), MicroOp::read(key)],
+        (Op::Cas { .. }, 0 | 1) => vec![MicroOp::read(key), append(key, 0)],
+        (Op::Cas { .. } | Op::Delete { .. }, _) => vec![MicroOp::read(other), append(key, 0)],
     }
 }
 
-/// What a store of transactions promises, from the weakest; each promise includes those before it.
+/// A transactional consistency level, from weakest to strongest. Each level implies the previous ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
-pub enum Consistency {
-    /// The appends of transactions have one order (Adya's PL-1).
+pub enum ConsistencyLevel {
+    /// Writes are totally ordered across transactions (Adya's PL-1).
     ReadUncommitted,
-    /// Nobody reads what was aborted, or is not final (PL-2).
+    /// Transactions read no aborted or intermediate writes (Adya's PL-2).
     ReadCommitted,
-    /// A transaction reads one state of all keys, and no update is lost.
+    /// Each transaction reads from a consistent snapshot, and no update is lost.
     SnapshotIsolation,
-    /// Transactions happen one after the other, in some order (PL-3).
+    /// Transactions appear to execute in some serial order (Adya's PL-3).
     Serializable,
-    /// The same, and a transaction that ended before another began comes before it.
+    /// Transactions appear to execute in a serial order that respects real time.
     #[default]
     StrictSerializable,
 }
 
-impl fmt::Display for Consistency {
+impl fmt::Display for ConsistencyLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.into())
     }
@@ -98,7 +102,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn no_value_is_appended_twice_and_all_kinds_occur() {
+    fn appended_values_are_unique_and_all_shapes_occur() {
         let (mut values, mut shapes) = (BTreeSet::new(), BTreeSet::new());
         for operation in 0..400 {
             let key = Key(operation % 3);
@@ -109,14 +113,14 @@ mod tests {
                 Op::Cas { key, expected: None, new: 2 },
             ];
             let op = ops[operation as usize / 3 % 4];
-            let micros = transaction(&op, operation);
-            assert_eq!(micros, transaction(&op, operation));
+            let micros = derive_transaction(&op, operation);
+            assert_eq!(micros, derive_transaction(&op, operation));
             assert!(micros.iter().all(|micro| micro.key() <= key));
-            assert_eq!(micros.iter().any(Micro::is_append), op.is_write());
+            assert_eq!(micros.iter().any(MicroOp::is_append), op.is_write());
             shapes.insert(micros.iter().map(|micro| (micro.is_append(), micro.key() == key)).collect::<Vec<_>>());
             for micro in micros {
-                if let Micro::Append { value, .. } = micro {
-                    assert!(values.insert(value), "{value} again");
+                if let MicroOp::Append { value, .. } = micro {
+                    assert!(values.insert(value), "{value} was appended twice");
                 }
             }
         }

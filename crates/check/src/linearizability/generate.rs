@@ -1,11 +1,11 @@
-//! Seeded histories for trying out checkers: valid ones, and ones with a single stale read.
+//! Generates seeded histories for testing checkers: either linearizable, or with a single stale read.
 //!
-//! Each client runs one operation at a time. An operation takes effect at one instant between its
-//! invocation and its answer, so the history is linearizable by construction; a stale read is planted by
-//! giving a read a value that had been replaced before the read began.
+//! Each client runs one operation at a time, and each operation takes effect at one instant between its invocation and
+//! its response, so the history is linearizable by construction. A stale read is injected by making a read return a
+//! value that was overwritten before the read was invoked.
 
-use crate::history::Columns;
-use crate::history::columns::{Call, Ending, NEVER_NS, Row};
+use crate::history::ColumnarHistory;
+use crate::history::columns::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
 use rand::RngExt;
 use schism_trace::rng::{self, Stream};
 use std::cmp::Reverse;
@@ -13,45 +13,45 @@ use std::collections::BinaryHeap;
 
 /// The parameters of a generated history.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Shape {
-    /// Operations.
+pub struct GeneratorConfig {
+    /// The number of operations.
     pub operations: usize,
-    /// Clients; all but a few are busy at any time.
+    /// The number of clients. Almost all are busy at any time.
     pub clients: usize,
-    /// Keys, chosen uniformly.
+    /// The number of keys. Each operation chooses one uniformly at random.
     pub keys: usize,
-    /// Outcomes that stay unknown, in parts per million.
+    /// The fraction of indeterminate operations, in parts per million.
     pub unknown_ppm: u32,
-    /// Which kinds of operation it has.
-    pub mix: Mix,
-    /// Values written; `None`: each is unique.
+    /// The mix of operation kinds.
+    pub mix: OperationMix,
+    /// The number of distinct values to write, or `None` to make every value unique.
     pub values: Option<u64>,
-    /// Whether one read is made stale. Certain to be a violation only with unique values.
+    /// Whether to inject one stale read. This guarantees a violation only if values are unique.
     pub stale: bool,
 }
 
-/// The kinds of operation of a generated history.
+/// The mix of operation kinds in a generated history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mix {
-    /// Half gets, half puts.
+pub enum OperationMix {
+    /// 50% gets and 50% puts.
     ReadWrite,
-    /// 45 % gets, 30 % puts, 25 % cas.
+    /// 45% gets, 30% puts and 25% cas.
     Cas,
-    /// 45 % gets, 30 % puts, 10 % cas, 15 % blind deletes. No cas expects absence.
+    /// 45% gets, 30% puts, 10% cas and 15% blind deletes. No cas expects absence.
     Deletes,
-    /// As [`Mix::Deletes`], but a client that last saw the key absent uses a cas that expects absence.
+    /// Like [`OperationMix::Deletes`], but a cas on an absent key expects absence.
     Creates,
 }
 
-/// Generates the history of `shape` and `seed`. The same arguments give the same history on every platform.
-pub fn generate(shape: Shape, seed: u64) -> Columns {
-    let mut random = rng::stream(seed, "linearizability/generate");
-    let mut store = Store { holds: vec![None; shape.keys], flights: BinaryHeap::new() };
-    let mut rows: Vec<Row> = Vec::with_capacity(shape.operations);
-    let mut free: Vec<u32> = (0..shape.clients as u32).collect();
+/// Generates a history. The same arguments produce the same history on every platform.
+pub fn generate(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
+    let mut generator = rng::stream(seed, "linearizability/generate");
+    let mut store = Store { values: vec![None; config.keys], in_flight: BinaryHeap::new() };
+    let mut rows: Vec<OperationRow> = Vec::with_capacity(config.operations);
+    let mut free: Vec<u32> = (0..config.clients as u32).collect();
     let mut busy = BinaryHeap::new();
     let (mut now_ns, mut next_value) = (0u64, 1u64);
-    while rows.len() < shape.operations {
+    while rows.len() < config.operations {
         now_ns += 1;
         while let Some(Reverse((end_ns, client))) = busy.peek().copied()
             && end_ns < now_ns
@@ -59,112 +59,120 @@ pub fn generate(shape: Shape, seed: u64) -> Columns {
             busy.pop();
             free.push(client);
         }
-        store.land(now_ns, &mut rows);
+        store.advance_to(now_ns, &mut rows);
         if free.is_empty() {
             continue;
         }
-        let client = free.swap_remove(random.random_range(0..free.len()));
-        let length = random.random_range(2..=2 * shape.clients as u64 + 2);
-        let key = random.random_range(0..shape.keys);
-        let unknown = random.random_range(0..1_000_000) < shape.unknown_ppm;
-        let row = Row {
+        let client = free.swap_remove(generator.random_range(0..free.len()));
+        let length = generator.random_range(2..=2 * config.clients as u64 + 2);
+        let key = generator.random_range(0..config.keys);
+        let unknown = generator.random_range(0..1_000_000) < config.unknown_ppm;
+        let row = OperationRow {
             id: rows.len() as u32,
             client,
             key: key as u32,
-            call: call(shape, &mut random, &mut next_value, store.holds[key]),
+            call: random_call(config, &mut generator, &mut next_value, store.values[key]),
             start_ns: now_ns,
             end_ns: if unknown { NEVER_NS } else { now_ns + length },
-            ending: if unknown { Ending::Info } else { Ending::Ok },
+            completion: if unknown { CompletionType::Info } else { CompletionType::Ok },
         };
-        // Half of the unknown ones never happen.
-        if !unknown || random.random_bool(0.5) {
-            store.flights.push(Reverse((now_ns + random.random_range(0..=length), row.id)));
+        // Half of the indeterminate operations never take effect.
+        if !unknown || generator.random_bool(0.5) {
+            store.in_flight.push(Reverse((now_ns + generator.random_range(0..=length), row.id)));
         }
         busy.push(Reverse((now_ns + length, client)));
         rows.push(row);
     }
-    store.land(u64::MAX, &mut rows);
-    if shape.stale {
-        plant_stale_read(&mut rows);
+    store.advance_to(u64::MAX, &mut rows);
+    if config.stale {
+        inject_stale_read(&mut rows);
     }
     rows.into_iter().collect()
 }
 
-/// The values that the keys hold, and the operations under way: (when they take effect, row).
+/// A simulated store: the value of each key, and the in-flight operations as `(effect time, row)`.
 struct Store {
-    holds: Vec<Option<u64>>,
-    flights: BinaryHeap<Reverse<(u64, u32)>>,
+    values: Vec<Option<u64>>,
+    in_flight: BinaryHeap<Reverse<(u64, u32)>>,
 }
 
 impl Store {
-    /// Applies every operation whose instant is before `now_ns`.
-    fn land(&mut self, now_ns: u64, rows: &mut [Row]) {
-        while let Some(Reverse((effect_ns, at))) = self.flights.peek().copied()
+    /// Applies every operation that takes effect before `now_ns`.
+    fn advance_to(&mut self, now_ns: u64, rows: &mut [OperationRow]) {
+        while let Some(Reverse((effect_ns, at))) = self.in_flight.peek().copied()
             && effect_ns < now_ns
         {
-            self.flights.pop();
+            self.in_flight.pop();
             let row = &mut rows[at as usize];
-            let holds = &mut self.holds[row.key as usize];
-            let (call, value) = perform(row.call, *holds);
-            *holds = value;
-            // No client learned the answer of an unknown outcome.
-            if row.ending == Ending::Ok {
+            let current = &mut self.values[row.key as usize];
+            let (call, value) = perform(row.call, *current);
+            *current = value;
+            // The result of an indeterminate operation never reaches the client.
+            if row.completion == CompletionType::Ok {
                 row.call = call;
             }
         }
     }
 }
 
-/// Makes a read, from the middle on, return a value that an acknowledged put had replaced before the read began.
-fn plant_stale_read(rows: &mut [Row]) {
-    let put = |row: &Row| matches!(row.call, Call::Put(_)) && row.ending == Ending::Ok;
+/// Makes one read in the second half of the history return a value that an acknowledged put overwrote before the read
+/// was invoked.
+fn inject_stale_read(rows: &mut [OperationRow]) {
+    let put = |row: &OperationRow| matches!(row.call, RegisterCall::Put(_)) && row.completion == CompletionType::Ok;
     for at in rows.len() / 2..rows.len() {
         let read = rows[at];
-        if !matches!(read.call, Call::Get(_)) || read.ending != Ending::Ok {
+        if !matches!(read.call, RegisterCall::Get(_)) || read.completion != CompletionType::Ok {
             continue;
         }
         let puts = || rows[..at].iter().rev().filter(|row| row.key == read.key && put(row));
         let replaced = puts().find(|row| row.end_ns < read.start_ns);
         let stale = replaced.and_then(|newer| puts().find(|row| row.end_ns < newer.start_ns));
-        if let Some(Row { call: Call::Put(value), .. }) = stale {
-            rows[at].call = Call::Get(Some(*value));
+        if let Some(OperationRow { call: RegisterCall::Put(value), .. }) = stale {
+            rows[at].call = RegisterCall::Get(Some(*value));
             return;
         }
     }
 }
 
-fn call(shape: Shape, random: &mut Stream, next_value: &mut u64, seen: Option<u64>) -> Call {
-    let draw = random.random_range(0..100);
-    let mut value = || match shape.values {
+fn random_call(
+    config: GeneratorConfig,
+    random: &mut Stream,
+    next_value: &mut u64,
+    current: Option<u64>,
+) -> RegisterCall {
+    let roll = random.random_range(0..100);
+    let mut value = || match config.values {
         Some(values) => random.random_range(0..values),
         None => {
             *next_value += 1;
             *next_value - 1
         }
     };
-    let (gets, puts, cas) = match shape.mix {
-        Mix::ReadWrite => (50, 100, 100),
-        Mix::Cas => (45, 75, 100),
-        Mix::Deletes | Mix::Creates => (45, 75, 85),
+    let (gets, puts, cas) = match config.mix {
+        OperationMix::ReadWrite => (50, 100, 100),
+        OperationMix::Cas => (45, 75, 100),
+        OperationMix::Deletes | OperationMix::Creates => (45, 75, 85),
     };
-    match draw {
-        draw if draw < gets => Call::Get(None),
-        draw if draw < puts => Call::Put(value()),
-        draw if draw < cas => match (shape.mix, seen) {
-            (Mix::Deletes, None) => Call::Put(value()),
-            (_, expected) => Call::Cas { expected, new: value() },
+    match roll {
+        roll if roll < gets => RegisterCall::Get(None),
+        roll if roll < puts => RegisterCall::Put(value()),
+        roll if roll < cas => match (config.mix, current) {
+            (OperationMix::Deletes, None) => RegisterCall::Put(value()),
+            (_, expected) => RegisterCall::Cas { expected, new: value() },
         },
-        _ => Call::Delete,
+        _ => RegisterCall::Delete,
     }
 }
 
-/// The call with its answer, and the value that the key then holds.
-fn perform(call: Call, holds: Option<u64>) -> (Call, Option<u64>) {
+/// Applies `call` and returns it with its result, together with the key's new value.
+fn perform(call: RegisterCall, current: Option<u64>) -> (RegisterCall, Option<u64>) {
     match call {
-        Call::Get(_) => (Call::Get(holds), holds),
-        Call::Put(value) => (call, Some(value)),
-        Call::Cas { expected, new } if expected == holds => (call, Some(new)),
-        Call::Cas { expected, new } => (Call::CasMismatch { expected, new, found: Some(holds) }, holds),
+        RegisterCall::Get(_) => (RegisterCall::Get(current), current),
+        RegisterCall::Put(value) => (call, Some(value)),
+        RegisterCall::Cas { expected, new } if expected == current => (call, Some(new)),
+        RegisterCall::Cas { expected, new } => {
+            (RegisterCall::CasMismatch { expected, new, found: Some(current) }, current)
+        }
         _ => (call, None),
     }
 }

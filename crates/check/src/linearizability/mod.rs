@@ -1,149 +1,154 @@
-//! Linearizability of key-value histories: a verdict, and the proof of it either way.
+//! Linearizability checking for key-value histories, with a certificate for either verdict.
 //!
-//! A history is linearizable if some order of the operations, in which each takes effect between its invocation and its
-//! answer, explains every answer (Herlihy & Wing, "Linearizability: A Correctness Condition for Concurrent Objects",
-//! TOPLAS 12(3), 1990). Each key is checked alone, by the first engine that applies:
+//! A history is linearizable if some order of its operations, in which each takes effect between its invocation and its
+//! response, explains every response (Herlihy and Wing, "Linearizability: A Correctness Condition for Concurrent
+//! Objects", TOPLAS 12(3), 1990). Each key is checked independently by the first algorithm that applies:
 //!
-//! * `zones`, in O(n log n), where every written value is unique: put, get, cas, blind deletes (`absence`) and unknown
-//!   outcomes;
-//! * `presence`, in O(n log n) as well, where such keys also have cas that expect absence;
-//! * `search`, exhaustive and within a budget, for everything else (`register`).
+//! * `zones` takes O(n log n) time and requires unique written values. It supports put, get, cas, blind deletes and
+//!   indeterminate operations.
+//! * `presence` also takes O(n log n) time, and extends `zones` to keys with both deletes and cas operations that
+//!   expect absence.
+//! * `search` is an exhaustive search within a budget, and handles everything else.
 //!
-//! A pass comes with an order (`order`), a violation with a [`Witness`]; [`verify`] checks both and shares no code with
-//! the engines. [`explain`] puts a witness into words and pictures.
-//! [`model`] runs the search on other objects than registers; [`generate`] makes histories to try this on.
+//! A passing key comes with a linearization, and a violation with a [`Witness`]. [`verify`] checks both and shares no
+//! code with the algorithms. [`explain`] renders a witness as text and timelines. [`model`] runs the search on objects
+//! other than registers, and [`generate`] produces test histories.
 //!
-//! Reads histories only. It knows no system, no trace, no file format, and no threads but its own.
+//! This module depends only on histories. It is independent of systems, traces and file formats, and manages its own
+//! threads.
 
-mod absence;
-mod argue;
+mod blind_deletes;
+mod build_linearization;
+mod build_witness;
 pub mod explain;
 pub mod generate;
-mod keys;
 pub mod model;
-mod order;
+mod partition_by_key;
 mod presence;
-mod register;
+mod register_search;
 mod search;
 mod shrink;
-mod states;
-mod texts;
-mod values;
+mod state_cache;
+mod string_states;
+mod value_index;
 pub mod verify;
 mod witness;
 mod zones;
 
-pub use witness::{DeleteNeeded, Life, Reason, Witness};
+pub use witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
 
-use crate::history::{Columns, History};
+use crate::history::{ColumnarHistory, History};
 use crate::sort::ColdSort;
-use keys::{ByKey, Packed};
+use partition_by_key::{OperationsByKey, PackedOp};
 use schism_trace::kv::Key;
 use serde::{Deserialize, Serialize};
-use zones::{Conflict, Zones};
+use zones::{Conflict, ZoneResult};
 
-/// How much the search may spend on one key before it answers "unknown". The other engines need no budget.
+/// Per-key resource limits for the search. If a limit is exceeded, the result is inconclusive. The other algorithms
+/// need no budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Budget {
-    /// Steps: states of the search that are examined; a large one counts for several. A million takes some seconds.
+pub struct SearchBudget {
+    /// The maximum number of steps. Examining one search state is a step, and a large state counts as several. A
+    /// million steps take a few seconds.
     pub steps: u64,
-    /// Bytes for remembered states of the search, with what they hold on the heap; at most 8 GiB.
+    /// The maximum memory for cached search states in bytes, including their heap data. At most 8 GiB.
     pub memory_bytes: usize,
 }
 
-impl Default for Budget {
+impl Default for SearchBudget {
     fn default() -> Self {
-        Budget { steps: 5_000_000, memory_bytes: 512 << 20 }
+        SearchBudget { steps: 5_000_000, memory_bytes: 512 << 20 }
     }
 }
 
-/// Options beyond the verdict.
+/// Options for the linearizability checker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Options {
-    /// The search's budget per key.
-    pub budget: Budget,
-    /// Whether to write down an order for each key that passes. That costs about as much as the check itself.
-    pub orders: bool,
-    /// Threads; with 1 the check runs on the caller's thread.
+pub struct CheckOptions {
+    /// The search budget for each key.
+    pub budget: SearchBudget,
+    /// Whether to record a linearization for each key that passes. This roughly doubles the running time.
+    pub record_linearizations: bool,
+    /// The number of threads. With 1, the check runs on the calling thread.
     pub jobs: usize,
 }
 
-impl Default for Options {
+impl Default for CheckOptions {
     fn default() -> Self {
-        Options { budget: Budget::default(), orders: true, jobs: 1 }
+        CheckOptions { budget: SearchBudget::default(), record_linearizations: true, jobs: 1 }
     }
 }
 
-/// The answer for a whole history.
+/// The result of checking a history for linearizability.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Report {
-    /// The answer.
+pub struct LinearizabilityReport {
+    /// The overall verdict.
     pub verdict: Verdict,
-    /// The answer for each key, ascending.
+    /// The result for each key, in ascending key order.
     pub keys: Vec<KeyReport>,
 }
 
-/// Linearizable, not, or not decided.
+/// The linearizability verdict for a whole history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// An order exists for every key; see [`KeyReport::answer`] for the orders.
+    /// Every key is linearizable. See [`KeyReport::verdict`] for the linearizations.
     Linearizable,
-    /// Some key has no order.
+    /// At least one key is not linearizable.
     Violation {
-        /// The witness that became undeniable first; others are in [`Report::witnesses`].
+        /// The witness of the earliest violation. See [`LinearizabilityReport::witnesses`] for the others.
         witness: Box<Witness>,
     },
-    /// No violation was found, but the budget ended before some key was decided. Never a pass.
+    /// No violation was found, but the budget ran out on at least one key. This is not a pass.
     Unknown,
 }
 
-/// The answer for one key.
+/// The result of checking one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyReport {
-    /// The key.
+    /// The key that was checked.
     pub key: Key,
-    /// How many operations constrain it (failed ones and reads of unknown outcome do not).
+    /// The number of operations that constrain the key. Excludes failed operations and indeterminate reads.
     pub operations: usize,
-    /// The engine that decided it.
-    pub engine: Engine,
-    /// Steps of the search; 0 for the other engines.
+    /// The algorithm that decided the key.
+    pub algorithm: CheckAlgorithm,
+    /// The number of search steps, or 0 if another algorithm was used.
     pub steps: u64,
-    /// The answer.
-    pub answer: Decision,
+    /// The verdict for this key.
+    pub verdict: KeyVerdict,
 }
 
-/// The engines.
+/// An algorithm for checking the linearizability of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Engine {
-    /// O(n log n), for unique values.
+pub enum CheckAlgorithm {
+    /// The zone algorithm of Gibbons and Korach, for unique values. Takes O(n log n) time.
     Zones,
-    /// O(n log n): zones, and the placement of deletes that restore absence in time for the cas that expect it.
+    /// The zone algorithm, extended to schedule deletes before the cas operations that expect absence. Takes O(n log n)
+    /// time.
     Presence,
-    /// Exhaustive, within a budget.
+    /// Exhaustive search within a budget.
     Search,
 }
 
-/// What is known about one key.
+/// The linearizability verdict for one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Decision {
-    /// An order exists.
+pub enum KeyVerdict {
+    /// The key is linearizable.
     Linearizable {
-        /// The ids of the operations in that order, if it was asked for. Operations of unknown outcome
-        /// that are not listed did not happen.
+        /// The operation IDs in linearization order, if requested. Indeterminate operations that are not listed did not
+        /// take effect.
         order: Option<Vec<u32>>,
     },
-    /// No order exists.
+    /// The key is not linearizable.
     Violation {
-        /// The proof.
+        /// The evidence that no linearization exists.
         witness: Box<Witness>,
     },
-    /// The budget ended first.
+    /// The search budget ran out.
     Unknown,
 }
 
-impl Report {
-    /// Whether the history is linearizable; `None` if that was not decided.
-    pub fn linearizable(&self) -> Option<bool> {
+impl LinearizabilityReport {
+    /// Returns whether the history is linearizable, or `None` if the check was inconclusive.
+    pub fn is_linearizable(&self) -> Option<bool> {
         match self.verdict {
             Verdict::Linearizable => Some(true),
             Verdict::Violation { .. } => Some(false),
@@ -151,29 +156,30 @@ impl Report {
         }
     }
 
-    /// The witness of each key that has no order, in order of keys.
+    /// Returns the witness of each non-linearizable key, in key order.
     pub fn witnesses(&self) -> impl Iterator<Item = &Witness> {
-        self.keys.iter().filter_map(|key| match &key.answer {
-            Decision::Violation { witness } => Some(&**witness),
-            Decision::Linearizable { .. } | Decision::Unknown => None,
+        self.keys.iter().filter_map(|key| match &key.verdict {
+            KeyVerdict::Violation { witness } => Some(&**witness),
+            KeyVerdict::Linearizable { .. } | KeyVerdict::Unknown => None,
         })
     }
 }
 
-/// Checks a history on the caller's thread, with orders.
-pub fn check(history: &History, budget: Budget) -> Report {
-    check_columns(&Columns::from(history), Options { budget, ..Options::default() })
+/// Checks a history on the calling thread and records linearizations.
+pub fn check(history: &History, budget: SearchBudget) -> LinearizabilityReport {
+    check_columns(&ColumnarHistory::from(history), CheckOptions { budget, ..CheckOptions::default() })
 }
 
 /// Checks a history in columnar form.
-pub fn check_columns(columns: &Columns, options: Options) -> Report {
-    let by_key = ByKey::new(columns);
-    let keys = in_parallel(by_key.len(), options.jobs, |index| {
+pub fn check_columns(columns: &ColumnarHistory, options: CheckOptions) -> LinearizabilityReport {
+    let by_key = OperationsByKey::new(columns);
+    let keys = parallel_map(by_key.len(), options.jobs, |index| {
         let (key, operations) = by_key.get(index);
         check_key(columns, key, operations, options)
     });
-    let undecided = keys.iter().any(|key| key.answer == Decision::Unknown);
-    let mut report = Report { verdict: if undecided { Verdict::Unknown } else { Verdict::Linearizable }, keys };
+    let undecided = keys.iter().any(|key| key.verdict == KeyVerdict::Unknown);
+    let mut report =
+        LinearizabilityReport { verdict: if undecided { Verdict::Unknown } else { Verdict::Linearizable }, keys };
     let first = report.witnesses().min_by_key(|witness| (witness.at_ns, witness.key)).cloned();
     if let Some(witness) = first {
         report.verdict = Verdict::Violation { witness: Box::new(witness) };
@@ -181,83 +187,98 @@ pub fn check_columns(columns: &Columns, options: Options) -> Report {
     report
 }
 
-/// The search's result for one key: an order (empty if none was requested), `None` if undecided, or the reason why
-/// there is no order.
-struct Search {
+/// The search result for one key.
+///
+/// `verdict` is a linearization (empty unless requested), `None` if the search was inconclusive, or the conflict that
+/// rules out every linearization.
+struct KeySearchResult {
     verdict: Result<Option<Vec<u32>>, Conflict>,
     steps: u64,
 }
 
-fn check_key(columns: &Columns, key: u32, operations: &[Packed], options: Options) -> KeyReport {
-    let (engine, found) = match by_zones::<0>(operations, options.orders) {
-        ByZones::Decided(verdict) => (Engine::Zones, Search { verdict: verdict.map(Some), steps: 0 }),
-        ByZones::Creates(layout) => {
-            (Engine::Presence, Search { verdict: presence::decide(operations, &layout).map(Some), steps: 0 })
+fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], options: CheckOptions) -> KeyReport {
+    let (algorithm, result) = match check_with_zones::<0>(operations, options.record_linearizations) {
+        ZoneOutcome::Decided(verdict) => {
+            (CheckAlgorithm::Zones, KeySearchResult { verdict: verdict.map(Some), steps: 0 })
         }
-        ByZones::NotApplicable => (Engine::Search, register::decide(columns, operations, options.budget)),
+        ZoneOutcome::NeedsPresence(layout) => (
+            CheckAlgorithm::Presence,
+            KeySearchResult { verdict: presence::decide(operations, &layout).map(Some), steps: 0 },
+        ),
+        ZoneOutcome::NotApplicable => {
+            (CheckAlgorithm::Search, register_search::decide(columns, operations, options.budget))
+        }
     };
     let id = |at: u32| columns.ids[operations[at as usize].row as usize];
-    let answer = match found.verdict {
+    let key_verdict = match result.verdict {
         Ok(Some(order)) => {
-            let order = options.orders.then(|| order.into_iter().map(id).collect());
-            Decision::Linearizable { order }
+            let order = options.record_linearizations.then(|| order.into_iter().map(id).collect());
+            KeyVerdict::Linearizable { order }
         }
-        Ok(None) => Decision::Unknown,
-        Err(conflict) => Decision::Violation { witness: Box::new(argue::witness(columns, key, operations, conflict)) },
+        Ok(None) => KeyVerdict::Unknown,
+        Err(conflict) => KeyVerdict::Violation {
+            witness: Box::new(build_witness::build_witness(columns, key, operations, conflict)),
+        },
     };
-    KeyReport { key: Key(key), operations: operations.len(), engine, steps: found.steps, answer }
+    KeyReport { key: Key(key), operations: operations.len(), algorithm, steps: result.steps, verdict: key_verdict }
 }
 
-/// How far zones decide a key.
-enum ByZones {
-    /// Decided: an order (empty unless requested), or the reason why there is none.
+/// The outcome of applying the zone algorithm to a key.
+enum ZoneOutcome {
+    /// A linearization (empty unless requested), or the conflict that rules one out.
     Decided(Result<Vec<u32>, Conflict>),
-    /// The chains fit, but some cas expect absence on a key with deletes.
-    Creates(zones::Layout),
-    /// Zones do not apply.
+    /// The zones are compatible, but the key has both deletes and cas operations that expect absence.
+    NeedsPresence(zones::ZoneLayout),
+    /// The zone algorithm does not apply.
     NotApplicable,
 }
 
-fn by_zones<const MUTANT: u8>(operations: &[Packed], orders: bool) -> ByZones {
+fn check_with_zones<const MUTANT: u8>(operations: &[PackedOp], record_linearization: bool) -> ZoneOutcome {
     let layout = match zones::decide::<MUTANT>(operations) {
-        Zones::NotApplicable => return ByZones::NotApplicable,
-        Zones::Conflict(conflict) => return ByZones::Decided(Err(conflict)),
-        Zones::Fit(layout) if layout.deletes && layout.creates => return ByZones::Creates(layout),
-        Zones::Fit(layout) => layout,
+        ZoneResult::NotApplicable => return ZoneOutcome::NotApplicable,
+        ZoneResult::Conflict(conflict) => return ZoneOutcome::Decided(Err(conflict)),
+        ZoneResult::Compatible(layout) if layout.has_deletes && layout.has_creates => {
+            return ZoneOutcome::NeedsPresence(layout);
+        }
+        ZoneResult::Compatible(layout) => layout,
     };
-    let placement = match layout.deletes {
-        true => match absence::place::<MUTANT>(operations, &layout) {
+    let placement = match layout.has_deletes {
+        true => match blind_deletes::place::<MUTANT>(operations, &layout) {
             Ok(placement) => placement,
-            Err(conflict) => return ByZones::Decided(Err(conflict)),
+            Err(conflict) => return ZoneOutcome::Decided(Err(conflict)),
         },
-        false => absence::Placement::default(),
+        false => blind_deletes::DeletePlacement::default(),
     };
-    ByZones::Decided(Ok(if orders { order::order(operations, &layout, &placement) } else { Vec::new() }))
+    ZoneOutcome::Decided(Ok(if record_linearization {
+        build_linearization::build_linearization(operations, &layout, &placement)
+    } else {
+        Vec::new()
+    }))
 }
 
-/// Runs `work` for every index below `count`, on up to `jobs` threads. The results are in order of index.
-fn in_parallel<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+/// Runs `work` for every index below `count` on up to `jobs` threads, and returns the results in index order.
+fn parallel_map<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     if jobs <= 1 || count <= 1 || cfg!(target_family = "wasm") {
         return (0..count).map(work).collect();
     }
     let next = std::sync::atomic::AtomicUsize::new(0);
-    let mut done: Vec<(usize, T)> = std::thread::scope(|scope| {
+    let mut results: Vec<(usize, T)> = std::thread::scope(|scope| {
         let worker = || {
-            let mut mine = Vec::new();
+            let mut local_results = Vec::new();
             loop {
                 // Relaxed is enough: the counter hands out indices and publishes nothing else.
                 let index = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
                 if index >= count {
-                    return mine;
+                    return local_results;
                 }
-                mine.push((index, work(index)));
+                local_results.push((index, work(index)));
             }
         };
         let threads: Vec<_> = (0..jobs.min(count)).map(|_| scope.spawn(worker)).collect();
-        threads.into_iter().flat_map(|thread| thread.join().expect("checking a key does not panic")).collect()
+        threads.into_iter().flat_map(|thread| thread.join().expect("checker thread panicked")).collect()
     });
-    done.cold_sort_by_key(|(index, _)| *index);
-    done.into_iter().map(|(_, result)| result).collect()
+    results.cold_sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
 }
 
 #[cfg(test)]

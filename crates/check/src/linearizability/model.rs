@@ -1,102 +1,123 @@
-//! The search for objects that are not key-value registers: a sequential [`Model`] is given, a verdict is returned.
+//! Linearizability checking of arbitrary objects against a sequential [`Model`].
 
-use super::Budget;
-use super::keys::{Instant, NEVER};
-use super::search::{Found, Interval, Machine, search};
-use super::states::{Set, States};
+use super::SearchBudget;
+use super::partition_by_key::{EventTime, NEVER};
+use super::search::{Interval, SearchMachine, SearchOutcome, search};
+use super::state_cache::{StateCache, StateSet};
 use crate::history::Operation;
-use crate::history::columns::LATEST_NS;
+use crate::history::columns::MAX_TIME_NS;
 use crate::{Certificate, CheckName, Violation};
 use std::collections::BTreeMap;
 use std::hash::Hash;
 use std::ops::Range;
 
-/// A sequential object. Operations on different keys do not interact, so each key is checked alone.
+/// The sequential specification of an object.
+///
+/// Operations on different keys must not interact, because each key is checked independently.
 pub trait Model {
-    /// The state of one key. It may be as large as a whole log: what is hashed tells states apart, and how much they take.
+    /// The state of one key, which may be as large as an entire log. The data fed to [`Hash`] both identifies a state
+    /// and determines its estimated size.
     type State: Clone + Hash;
-    /// The operation that is requested.
+    /// The type of a request.
     type Op;
-    /// Its answer.
+    /// The type of a response.
     type Ret;
 
-    /// The state of a key before the first operation.
+    /// Returns the state of a key before the first operation.
     fn initial(&self) -> Self::State;
 
-    /// The state after `op`, if it can answer `ret` in `state`. An unknown answer (`None`) fits any state in which
-    /// the operation is possible.
+    /// Returns the state after `op`, or `None` if `op` cannot return `ret` in `state`.
+    ///
+    /// An indeterminate operation has a `ret` of `None`, which matches any state in which the operation is possible.
     fn step(&self, state: &Self::State, op: &Self::Op, ret: Option<&Self::Ret>) -> Option<Self::State>;
 
-    /// Every state to which `op` may lead when it answers `ret`. Override it for an object that may choose (a queue
-    /// that delivers in any order), or whose answers depend on when they were requested (a lease). This is what the
-    /// checker calls; by default it gives the one state of [`Model::step`]. A model that overrides it need not care
-    /// about `step`, which nothing else calls.
-    fn steps(&self, state: &Self::State, op: &Self::Op, ret: Option<&Self::Ret>, _times: Times) -> Vec<Self::State> {
+    /// Returns every state to which `op` can lead when it returns `ret`.
+    ///
+    /// Override this for nondeterministic objects, such as an unordered queue, or for time-dependent objects, such as a
+    /// lease. The checker calls only this method. The default implementation delegates to [`Model::step`], which is
+    /// unused if this method is overridden.
+    fn steps(
+        &self,
+        state: &Self::State,
+        op: &Self::Op,
+        ret: Option<&Self::Ret>,
+        _times: OperationTimes,
+    ) -> Vec<Self::State> {
         self.step(state, op, ret).into_iter().collect()
     }
 
-    /// Whether `op` can answer `ret` neither in `state` nor in any that may follow. Override it for an object that never goes
-    /// back: what a log holds, it holds for ever, so a read that began otherwise is too late. Beside many operations of unknown
-    /// outcome, a wrong answer may not be proved without it.
-    fn is_too_late(&self, _state: &Self::State, _op: &Self::Op, _ret: &Self::Ret) -> bool {
+    /// Returns `true` if `op` cannot return `ret` in `state` or in any state reachable from it.
+    ///
+    /// Override this to prune the search for monotonic objects. For example, a log never loses entries, so a read with
+    /// a different prefix can never succeed later. Without pruning, the search may fail to prove a violation in a
+    /// history with many indeterminate operations.
+    fn is_permanently_illegal(&self, _state: &Self::State, _op: &Self::Op, _ret: &Self::Ret) -> bool {
         false
     }
 
-    /// The key that `op` touches.
+    /// Returns the key that `op` accesses.
     fn key(&self, _op: &Self::Op) -> u64 {
         0
     }
 
-    /// Whether `op` leaves *every* state as it is. Declaring reads this way makes the search much faster.
+    /// Returns `true` if `op` leaves *every* state unchanged. Declaring reads makes the search much faster.
     fn is_read(&self, _op: &Self::Op) -> bool {
         false
     }
 
-    /// Decides the history of one key, given in order of invocation, by an algorithm that is faster than the search. Returns
-    /// `None` if there is no such algorithm for this history; [`check`](crate::check) then searches, as it does after
-    /// [`Finding::Undecided`].
-    fn fast_check(&self, _history: &[Invocation<&Self::Op, &Self::Ret>], _budget: Budget) -> Option<Finding> {
+    /// Checks the history of one key, given in order of invocation, with a specialized algorithm.
+    ///
+    /// Returns `None` if no such algorithm applies. [`check`](crate::check) then falls back to the search, as it does
+    /// after [`ModelVerdict::Inconclusive`].
+    fn fast_check(
+        &self,
+        _history: &[Invocation<&Self::Op, &Self::Ret>],
+        _budget: SearchBudget,
+    ) -> Option<ModelVerdict> {
         None
     }
 }
 
-/// When an operation was called and when it returned, in nanoseconds since the start of the run. It takes effect at
-/// some instant between the two; without an answer, at any instant after the call.
+/// The invocation and completion times of an operation, in nanoseconds since the start of the run.
+///
+/// The operation takes effect at some instant between the two, or at any instant after the invocation if it is
+/// indeterminate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Times {
-    /// When it was called.
+pub struct OperationTimes {
+    /// The invocation time.
     pub called_ns: u64,
-    /// When it returned; `None` if its outcome is unknown.
+    /// The completion time, or `None` if the outcome is indeterminate.
     pub returned_ns: Option<u64>,
 }
 
-/// One operation on a modelled object.
+/// An operation in a history that is checked against a [`Model`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invocation<Op, Ret> {
-    /// The client that invoked it. It appears in explanations only.
+    /// The client that invoked the operation. Used only in explanations.
     pub client: u32,
-    /// The operation that was requested.
+    /// The request.
     pub op: Op,
-    /// The answer; `None` if the outcome is unknown: it may take effect at any later time, or never.
+    /// The response, or `None` if the operation is indeterminate and may take effect at any later time, or never.
     pub ret: Option<Ret>,
-    /// When it was invoked, in nanoseconds.
+    /// The invocation time, in nanoseconds.
     pub start_ns: u64,
-    /// When it was answered, in nanoseconds; ignored without an answer.
+    /// The completion time, in nanoseconds. Ignored if there is no response.
     pub end_ns: u64,
 }
 
 impl<Op, Ret> Invocation<Op, Ret> {
-    /// An operation that was invoked at `time_ns.start` and returned `ret` at `time_ns.end`.
+    /// Creates an operation that was invoked at `time_ns.start` and returned `ret` at `time_ns.end`.
     pub fn ok(client: u32, time_ns: Range<u64>, op: Op, ret: Ret) -> Self {
         Invocation { client, op, ret: Some(ret), start_ns: time_ns.start, end_ns: time_ns.end }
     }
 
-    /// An operation whose outcome is unknown, such as one that timed out. Leave out operations that definitely failed.
+    /// Creates an indeterminate operation, such as one that timed out. Operations that definitely failed should be left
+    /// out of the history.
     pub fn unknown(client: u32, start_ns: u64, op: Op) -> Self {
         Invocation { client, op, ret: None, start_ns, end_ns: u64::MAX }
     }
 
-    /// An operation of a run's history, with the request and response that it stands for.
+    /// Creates an operation with the client and times of `operation` and the given request and response.
     pub fn from_operation(operation: &Operation, op: Op, ret: Option<Ret>) -> Self {
         let Operation { client, start_ns, end_ns, .. } = *operation;
         Invocation { client, op, ret, start_ns, end_ns }
@@ -104,75 +125,81 @@ impl<Op, Ret> Invocation<Op, Ret> {
 
     /// Borrows the request and the response.
     pub fn as_ref(&self) -> Invocation<&Op, &Ret> {
-        self.with(&self.op, self.ret.as_ref())
+        self.with_call(&self.op, self.ret.as_ref())
     }
 
-    /// The same client and times with another request and response.
-    pub(crate) fn with<O, R>(&self, op: O, ret: Option<R>) -> Invocation<O, R> {
+    /// Returns a copy with a different request and response.
+    pub(crate) fn with_call<O, R>(&self, op: O, ret: Option<R>) -> Invocation<O, R> {
         Invocation { client: self.client, op, ret, start_ns: self.start_ns, end_ns: self.end_ns }
     }
 }
 
 /// The result of checking a history against a model.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Finding {
+pub enum ModelVerdict {
     /// The history is consistent with the model.
-    Holds,
-    /// The history violates the model. There is at least one piece of evidence.
-    Broken(Vec<Evidence>),
-    /// The history could not be decided, for this reason. Never a pass.
-    Undecided(String),
+    Valid,
+    /// The history violates the model. Contains at least one piece of evidence.
+    Invalid(Vec<ViolationEvidence>),
+    /// The check was inconclusive for the given reason. This is not a pass.
+    Inconclusive(String),
 }
 
-/// The explanation of a violation: enough for a person to verify it by hand.
+/// An explanation of a model violation, sufficient to verify it manually.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
-pub struct Evidence {
-    /// The argument, in one sentence.
-    pub sentence: String,
-    /// The operations that it names, as indices into the history.
+pub struct ViolationEvidence {
+    /// A one-sentence explanation.
+    pub message: String,
+    /// The operations involved, as indices into the history.
     pub operations: Vec<usize>,
-    /// Another object with the same operations that allows this history, such as a semaphore for a lock. If the model was
-    /// only guessed, the violation must not be reported.
+    /// The name of another model with the same operations that allows this history, such as a semaphore instead of a
+    /// lock. If set, and the model was only inferred, the violation must not be reported.
     pub explained_by: Option<String>,
 }
 
-impl Evidence {
-    /// A sentence and the indices of the operations that it names.
-    pub fn new(sentence: String, operations: &[usize]) -> Evidence {
-        Evidence { sentence, operations: operations.to_vec(), explained_by: None }
+impl ViolationEvidence {
+    /// Creates evidence from a message and the indices of the operations involved.
+    pub fn new(message: String, operations: &[usize]) -> ViolationEvidence {
+        ViolationEvidence { message, operations: operations.to_vec(), explained_by: None }
     }
 
-    /// The violation of a run. `checked` are the run's operations, in the order of the history that was checked.
+    /// Converts the evidence into a [`Violation`]. `checked` holds the run's operations in the order in which they were
+    /// checked.
+    ///
+    /// # Panics
+    /// Panics if an operation index is out of bounds for `checked`.
     pub fn into_violation(self, check: CheckName, checked: &[&Operation]) -> Violation {
-        let named = || self.operations.iter().map(|at| checked[*at]);
-        let at_ns = named().filter(|operation| operation.outcome().is_some()).map(|operation| operation.end_ns).max();
-        let operations = named().map(|operation| operation.id).collect();
-        let certificate = Certificate { sentence: self.sentence, operations, at_ns, ..Certificate::default() };
+        let involved = || self.operations.iter().map(|at| checked[*at]);
+        let at_ns =
+            involved().filter(|operation| operation.outcome().is_some()).map(|operation| operation.end_ns).max();
+        let operations = involved().map(|operation| operation.id).collect();
+        let certificate = Certificate { sentence: self.message, operations, at_ns, ..Certificate::default() };
         Violation { check, certificate }
     }
 }
 
-/// What is known about one key of a modelled object.
+/// The result of the search for one key of a [`Model`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ModelAnswer {
-    /// An order exists: indices into the history. Operations of unknown outcome that are not listed did not happen.
+pub enum SearchVerdict {
+    /// A linearization, as indices into the history. Indeterminate operations that are not listed did not take effect.
     Linearizable(Vec<usize>),
-    /// No order exists.
+    /// No linearization exists.
     Violation,
-    /// The budget ended first. Never a pass.
+    /// The search budget ran out. This is not a pass.
     Unknown,
 }
 
-/// Searches for an order of each key's operations, without [`Model::fast_check`]. Returns an answer for each key, ascending.
+/// Searches for a linearization of each key's operations, without using [`Model::fast_check`]. Returns the verdicts in
+/// ascending key order.
 pub fn check_model<M: Model>(
     model: &M,
     history: &[Invocation<M::Op, M::Ret>],
-    budget: Budget,
-) -> Vec<(u64, ModelAnswer)> {
+    budget: SearchBudget,
+) -> Vec<(u64, SearchVerdict)> {
     let mut keys: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (at, invocation) in history.iter().enumerate() {
-        // A read of unknown outcome says nothing.
+        // An indeterminate read constrains nothing.
         if invocation.ret.is_some() || !model.is_read(&invocation.op) {
             keys.entry(model.key(&invocation.op)).or_default().push(at);
         }
@@ -184,92 +211,96 @@ fn check_key<M: Model>(
     model: &M,
     history: &[Invocation<M::Op, M::Ret>],
     operations: &[usize],
-    budget: Budget,
-) -> ModelAnswer {
+    budget: SearchBudget,
+) -> SearchVerdict {
     let interval = |at: &usize| {
         let Invocation { start_ns, end_ns, ret, .. } = &history[*at];
-        let start: Instant = 2 * (*start_ns).min(LATEST_NS) + 2;
-        let end = if ret.is_some() { 2 * (*end_ns).clamp(*start_ns, LATEST_NS) + 3 } else { NEVER };
+        let start: EventTime = 2 * (*start_ns).min(MAX_TIME_NS) + 2;
+        let end = if ret.is_some() { 2 * (*end_ns).clamp(*start_ns, MAX_TIME_NS) + 3 } else { NEVER };
         Interval::new(start, end, ret.is_none())
     };
     let intervals: Vec<Interval> = operations.iter().map(interval).collect();
-    let states = States::new(vec![model.initial()], budget.memory_bytes / 2);
-    let mut machine = Modelled { model, history, operations, states, copied: 0 };
+    let states = StateCache::new(vec![model.initial()], budget.memory_bytes / 2);
+    let mut machine = ModelMachine { model, history, operations, states, copied_bytes: 0 };
     match search(&mut machine, &intervals, budget).0 {
-        Found::Order(order) => ModelAnswer::Linearizable(order.into_iter().map(|at| operations[at as usize]).collect()),
-        Found::Nothing => ModelAnswer::Violation,
-        Found::Spent => ModelAnswer::Unknown,
+        SearchOutcome::Linearizable(order) => {
+            SearchVerdict::Linearizable(order.into_iter().map(|at| operations[at as usize]).collect())
+        }
+        SearchOutcome::NotLinearizable => SearchVerdict::Violation,
+        SearchOutcome::BudgetExhausted => SearchVerdict::Unknown,
     }
 }
 
-/// A model whose states are numbered as they come up. If the model branches, a state of the search is the set of all
-/// states in which the object may be: one order of the operations then stands for every choice that fits the answers.
-struct Modelled<'a, M: Model> {
+/// Adapts a [`Model`] to the search by numbering its states on demand.
+///
+/// For a nondeterministic model, a search state is the set of all states that the object may be in. One order of
+/// operations then covers every choice that is consistent with the responses.
+struct ModelMachine<'a, M: Model> {
     model: &'a M,
     history: &'a [Invocation<M::Op, M::Ret>],
     operations: &'a [usize],
-    states: States<M::State>,
-    /// Bytes of states that were copied since the search last asked.
-    copied: usize,
+    states: StateCache<M::State>,
+    /// The number of state bytes copied since the search last collected this cost.
+    copied_bytes: usize,
 }
 
-/// So many bytes take about as long to copy as a step of the search takes.
-const STEP_BYTES: usize = 4096;
+/// The number of bytes that take about as long to copy as one search step.
+const BYTES_PER_STEP: usize = 4096;
 
-impl<'a, M: Model> Modelled<'a, M> {
+impl<'a, M: Model> ModelMachine<'a, M> {
     fn call(&self, operation: u32) -> &'a Invocation<M::Op, M::Ret> {
         &self.history[self.operations[operation as usize]]
     }
 
-    /// All states to which an operation may lead from these.
-    fn next(&self, now: &[M::State], operation: u32) -> Vec<M::State> {
+    /// Returns all states that `operation` can reach from `current`.
+    fn successors(&self, current: &[M::State], operation: u32) -> Vec<M::State> {
         let Invocation { op, ret, start_ns, end_ns, .. } = self.call(operation);
-        let times = Times { called_ns: *start_ns, returned_ns: ret.as_ref().map(|_| *end_ns) };
-        now.iter().flat_map(|state| self.model.steps(state, op, ret.as_ref(), times)).collect()
+        let times = OperationTimes { called_ns: *start_ns, returned_ns: ret.as_ref().map(|_| *end_ns) };
+        current.iter().flat_map(|state| self.model.steps(state, op, ret.as_ref(), times)).collect()
     }
 
-    fn states(&mut self, number: u32) -> Set<M::State> {
-        let (missed, mut now) = self.states.kept(number);
-        for (number, operation) in missed.into_iter().rev() {
-            now = self.states.keep(number, self.next(&now, operation));
+    fn states(&mut self, number: u32) -> StateSet<M::State> {
+        let (evicted, mut current) = self.states.lookup(number);
+        for (number, operation) in evicted.into_iter().rev() {
+            current = self.states.store(number, self.successors(&current, operation));
         }
-        now
+        current
     }
 }
 
-impl<M: Model> Machine for Modelled<'_, M> {
+impl<M: Model> SearchMachine for ModelMachine<'_, M> {
     fn initial(&self) -> u32 {
         0
     }
 
     fn step(&mut self, state: u32, operation: u32) -> Option<u32> {
-        let now = self.states(state);
-        self.copied += self.states.bytes_of(state);
-        let next = self.next(&now, operation);
-        match (next.is_empty(), now.len() == 1 && self.is_read(operation)) {
+        let current = self.states(state);
+        self.copied_bytes += self.states.bytes_of(state);
+        let next = self.successors(&current, operation);
+        match (next.is_empty(), current.len() == 1 && self.is_read(operation)) {
             (true, _) => None,
             (false, true) => Some(state),
-            (false, false) => Some(self.states.number(next, state, operation)),
+            (false, false) => Some(self.states.intern(next, state, operation)),
         }
     }
 
-    fn is_too_late(&mut self, state: u32, operation: u32) -> bool {
+    fn is_permanently_illegal(&mut self, state: u32, operation: u32) -> bool {
         let Invocation { op, ret, .. } = self.call(operation);
-        let now = self.states(state);
-        ret.as_ref().is_some_and(|ret| now.iter().all(|state| self.model.is_too_late(state, op, ret)))
+        let current = self.states(state);
+        ret.as_ref().is_some_and(|ret| current.iter().all(|state| self.model.is_permanently_illegal(state, op, ret)))
     }
 
-    fn narrows(&self, state: u32) -> bool {
-        self.states.is_open(state)
+    fn can_narrow(&self, state: u32) -> bool {
+        self.states.is_ambiguous(state)
     }
 
     fn bytes(&self) -> usize {
         self.states.bytes()
     }
 
-    fn toll(&mut self) -> u64 {
-        let steps = self.copied / STEP_BYTES;
-        self.copied %= STEP_BYTES;
+    fn take_extra_steps(&mut self) -> u64 {
+        let steps = self.copied_bytes / BYTES_PER_STEP;
+        self.copied_bytes %= BYTES_PER_STEP;
         steps as u64
     }
 
@@ -282,7 +313,7 @@ impl<M: Model> Machine for Modelled<'_, M> {
     }
 
     fn class(&self, operation: u32) -> u32 {
-        // Nothing is known about which operations are interchangeable.
+        // No two operations are known to be interchangeable.
         operation
     }
 }

@@ -1,33 +1,34 @@
-//! Keys with deletes *and* cas that expect absence: two states, absent and present.
+//! Checks keys that have both deletes and cas operations that expect absence, by tracking only whether the key is
+//! present.
 //!
-//! Zones still fix where each chain of values is; they leave open where absence is restored in time for the operations
-//! that need it. A chain is then one operation, "now there is a value". If its first write is a cas that expects
-//! absence, it can only go where there is no value. With forward zones as points, and all other intervals cut to the
-//! part outside of them (see [`super::absence`]), four kinds of things remain to be placed: fills (chains that start
-//! with a put), creates (chains that start with such a cas), deletes, and reads of absence.
+//! Zones still determine where each chain of values lies, but not where deletes must go to restore absence for the
+//! operations that need it. Each chain is therefore treated as one operation that makes the key present. A chain that
+//! starts with a cas expecting absence can only be placed where the key is absent. With forward zones reduced to points
+//! and all other intervals clamped to lie outside them (see [`super::absence`]), four kinds of item remain: fills
+//! (chains that start with a put), creates (chains that start with such a cas), deletes, and reads of absence.
 //!
-//! One sweep over time places them, in O(n log n), and defers everything that changes the state:
-//! * a read of absence is placed as soon as the key is absent, a fill as soon as it is present: neither changes the
-//!   state;
-//! * a create whose time runs out takes absence if there is some, else a delete of its own; a read of absence whose
-//!   time runs out takes a delete;
-//! * where the time of a delete or of a fill runs out on an absent key, a create goes before it. That is free: it costs
-//!   no delete and leaves the same state behind.
+//! One sweep over time places them in O(n log n), deferring every change of state as long as possible:
+//! * A read of absence is placed as soon as the key is absent, and a fill as soon as it is present. Neither changes the
+//!   state.
+//! * A create that reaches its deadline consumes a delete unless the key is already absent. A read of absence that
+//!   reaches its deadline consumes a delete.
+//! * If a delete or fill reaches its deadline while the key is absent, an open create is placed before it. This
+//!   consumes no delete and leaves the same state.
 //!
-//! The sweep always takes the open create, or delete, whose time runs out next (earliest deadline first). Each step
-//! leaves no fewer possibilities than any alternative: an order that did otherwise can be rearranged to do the same.
-//! Derived here, and fuzzed against brute force.
+//! The sweep always picks the open create or delete with the earliest deadline. Each step is optimal by an exchange
+//! argument: any linearization that chose differently can be rearranged to match. This algorithm is original to this
+//! crate and is fuzzed against a brute-force checker.
 
-use super::keys::{Instant, NEVER, Packed};
-use super::order::Readers;
+use super::build_linearization::ClusterReads;
+use super::partition_by_key::{EventTime, NEVER, PackedOp};
 use super::shrink;
-use super::zones::{self, Conflict, Layout, Zones};
+use super::zones::{self, Conflict, ZoneLayout, ZoneResult};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// The kinds of things that happen to a key of which only presence matters.
+/// The kind of an item, on a key for which only presence matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum ItemKind {
     /// A chain that starts with a put.
     Fill,
     /// A chain that starts with a cas expecting absence.
@@ -36,51 +37,51 @@ pub(super) enum Kind {
     ReadAbsent,
 }
 
-/// One thing to be placed.
+/// A chain or operation to be placed in the linearization.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Item {
-    pub kind: Kind,
-    pub low: Instant,
-    pub high: Instant,
-    /// Whether `low` and `high` are the two sides of one point, right before `high`: a forward zone.
-    pub point: bool,
+    pub kind: ItemKind,
+    pub low: EventTime,
+    pub high: EventTime,
+    /// Whether the item is a forward zone, which is placed at a single point just before `high`.
+    pub is_point: bool,
     pub optional: bool,
-    /// A chain's head, or an operation.
-    pub what: u32,
+    /// The head of the chain, or the index of the operation.
+    pub index: u32,
 }
 
 impl Item {
-    /// The first and the last place at which it may be put. Points are right before the end of their zone.
-    fn span(&self) -> [(Instant, u8); 2] {
-        if self.point { [(self.high, 0); 2] } else { [(self.low, 1), (self.high, 1)] }
+    /// Returns the earliest and latest positions of the item. A point lies just before the end of its zone.
+    fn span(&self) -> [(EventTime, u8); 2] {
+        if self.is_point { [(self.high, 0); 2] } else { [(self.low, 1), (self.high, 1)] }
     }
 }
 
-/// Decides a key whose chains fit (`layout`), and writes down an order if there is one.
-pub(super) fn decide(operations: &[Packed], layout: &Layout) -> Result<Vec<u32>, Conflict> {
+/// Checks a key whose zones are compatible, and returns a linearization or a conflict.
+pub(super) fn decide(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<u32>, Conflict> {
     if let Some(placed) = place(&items(operations, layout)?) {
         return Ok(order(operations, layout, &placed));
     }
-    // An explanation may cost several times as much as the verdict.
-    let mut left = 40 * operations.len().max(10_000);
-    Err(shrink::explain(operations, |part| {
-        left = left.checked_sub(part.len())?;
-        fails(part)
+    // Allow the explanation to cost several times as much as the verdict.
+    let mut remaining = 40 * operations.len().max(10_000);
+    Err(shrink::minimize(operations, |subset| {
+        remaining = remaining.checked_sub(subset.len())?;
+        is_non_linearizable(subset)
     }))
 }
 
-/// Whether some of the key's operations have no order; `None` if zones cannot decide that.
-fn fails(part: &[Packed]) -> Option<bool> {
-    let layout = match zones::decide::<0>(part) {
-        Zones::NotApplicable => return None,
-        Zones::Conflict(_) => return Some(true),
-        Zones::Fit(layout) if !layout.deletes => return Some(false),
-        Zones::Fit(layout) => layout,
+/// Returns whether `subset` has no linearization, or `None` if the zone algorithm does not apply.
+fn is_non_linearizable(subset: &[PackedOp]) -> Option<bool> {
+    let layout = match zones::decide::<0>(subset) {
+        ZoneResult::NotApplicable => return None,
+        ZoneResult::Conflict(_) => return Some(true),
+        ZoneResult::Compatible(layout) if !layout.has_deletes => return Some(false),
+        ZoneResult::Compatible(layout) => layout,
     };
-    Some(items(part, &layout).map_or(true, |items| place(&items).is_none()))
+    Some(items(subset, &layout).map_or(true, |items| place(&items).is_none()))
 }
 
-/// Places the items; `None` if that is impossible. Optional items that were not needed are left out.
+/// Orders the items, or returns `None` if that is impossible. Unneeded optional items are omitted.
 pub(super) fn place(items: &[Item]) -> Option<Vec<Item>> {
     let mut opens: Vec<usize> = (0..items.len()).collect();
     let mut closes: Vec<usize> = (0..items.len()).filter(|at| !items[*at].optional).collect();
@@ -96,7 +97,7 @@ pub(super) fn place(items: &[Item]) -> Option<Vec<Item>> {
         deletes: BinaryHeap::new(),
     };
     let mut opened = 0;
-    for group in closes.chunk_by(|one, other| items[*one].span()[1] == items[*other].span()[1]) {
+    for group in closes.chunk_by(|left, right| items[*left].span()[1] == items[*right].span()[1]) {
         let now = items[group[0]].span()[1];
         while let Some(at) = opens.get(opened).filter(|at| items[**at].span()[0] <= now) {
             sweep.open(*at);
@@ -107,63 +108,63 @@ pub(super) fn place(items: &[Item]) -> Option<Vec<Item>> {
     Some(sweep.placed)
 }
 
-/// Open items by when their time runs out.
-type Open = BinaryHeap<Reverse<((Instant, u8), usize)>>;
+/// The open items, earliest deadline first.
+type DeadlineQueue = BinaryHeap<Reverse<((EventTime, u8), usize)>>;
 
 struct Sweep<'a> {
     items: &'a [Item],
     placed: Vec<Item>,
     done: Vec<bool>,
     present: bool,
-    /// Open fills while the key is absent, open reads of absence while it is present.
+    /// The open fills while the key is absent, or the open reads of absence while it is present.
     waiting: Vec<usize>,
-    creates: Open,
-    deletes: Open,
+    creates: DeadlineQueue,
+    deletes: DeadlineQueue,
 }
 
 impl Sweep<'_> {
-    fn put(&mut self, at: usize) {
+    fn place(&mut self, at: usize) {
         self.done[at] = true;
         self.placed.push(self.items[at]);
     }
 
-    /// The key becomes present, or absent, as all waiting items need it to be.
-    fn turn(&mut self, present: bool) {
+    /// Sets whether the key is present, and places all items that were waiting for that state.
+    fn set_present(&mut self, present: bool) {
         self.present = present;
-        std::mem::take(&mut self.waiting).into_iter().for_each(|at| self.put(at));
+        std::mem::take(&mut self.waiting).into_iter().for_each(|at| self.place(at));
     }
 
     fn open(&mut self, at: usize) {
         let entry = Reverse((self.items[at].span()[1], at));
         match self.items[at].kind {
-            Kind::Create => self.creates.push(entry),
-            Kind::Delete => self.deletes.push(entry),
-            kind if (kind == Kind::Fill) == self.present => self.put(at),
+            ItemKind::Create => self.creates.push(entry),
+            ItemKind::Delete => self.deletes.push(entry),
+            kind if (kind == ItemKind::Fill) == self.present => self.place(at),
             _ => self.waiting.push(at),
         }
     }
 
     fn take_delete(&mut self) -> Option<()> {
         let Reverse((_, at)) = self.deletes.pop()?;
-        self.put(at);
-        self.turn(false);
+        self.place(at);
+        self.set_present(false);
         Some(())
     }
 
-    /// Makes the key present at no cost: by a create that is open, or by the fills that wait.
+    /// Makes the key present without consuming a delete, using an open create or the waiting fills.
     fn fill(&mut self) {
         if let Some(Reverse((_, at))) = self.creates.pop() {
-            self.put(at);
+            self.place(at);
         }
-        self.turn(true);
+        self.set_present(true);
     }
 
-    /// Places every item of `group` that is not placed yet, because its time runs out.
+    /// Places all remaining items of `group`, which have reached their deadline.
     fn close(&mut self, group: &[usize]) -> Option<()> {
         let items = self.items;
-        let of = |kind: Kind| group.iter().copied().filter(move |at| items[*at].kind == kind);
-        // The heaps return the items of this group first, in some order.
-        for at in of(Kind::Create) {
+        let of_kind = |kind: ItemKind| group.iter().copied().filter(move |at| items[*at].kind == kind);
+        // The heaps yield this group's items first, in arbitrary order.
+        for at in of_kind(ItemKind::Create) {
             if self.done[at] {
                 continue;
             }
@@ -172,10 +173,10 @@ impl Sweep<'_> {
             }
             self.fill();
         }
-        if of(Kind::ReadAbsent).any(|at| !self.done[at]) {
+        if of_kind(ItemKind::ReadAbsent).any(|at| !self.done[at]) {
             self.take_delete()?;
         }
-        for at in of(Kind::Delete) {
+        for at in of_kind(ItemKind::Delete) {
             if self.done[at] {
                 continue;
             }
@@ -184,57 +185,59 @@ impl Sweep<'_> {
             }
             self.take_delete()?;
         }
-        if of(Kind::Fill).any(|at| !self.done[at]) {
+        if of_kind(ItemKind::Fill).any(|at| !self.done[at]) {
             self.fill();
         }
         Some(())
     }
 }
 
-/// The items to be placed, each interval cut to the part outside of forward zones.
-fn items(operations: &[Packed], layout: &Layout) -> Result<Vec<Item>, Conflict> {
+/// Returns the items to place, with each interval clamped to lie outside the forward zones.
+fn items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Item>, Conflict> {
     let kind = |head: u32| {
         let writer = layout.clusters[head as usize].writer;
-        if operations[writer as usize].effect.observes_absent() { Kind::Create } else { Kind::Fill }
+        if operations[writer as usize].effect.observes_absent() { ItemKind::Create } else { ItemKind::Fill }
     };
     let outside = |low, high| {
-        let low = layout.life_at(low).map_or(low, |life| life.high);
-        (low, layout.life_at(high).map_or(high, |life| life.low))
+        let low = layout.forward_zone_at(low).map_or(low, |forward_zone| forward_zone.high);
+        (low, layout.forward_zone_at(high).map_or(high, |forward_zone| forward_zone.low))
     };
     let mut items = Vec::new();
     for zone in &layout.forward {
-        let (kind, what) = (kind(zone.head), zone.head);
-        items.push(Item { kind, low: zone.low, high: zone.high, point: true, optional: false, what });
+        let (kind, index) = (kind(zone.head), zone.head);
+        items.push(Item { kind, low: zone.low, high: zone.high, is_point: true, optional: false, index });
     }
     for zone in &layout.backward {
         let (low, high) = outside(zone.low, zone.high);
-        items.push(Item { kind: kind(zone.head), low, high, point: false, optional: false, what: zone.head });
+        items.push(Item { kind: kind(zone.head), low, high, is_point: false, optional: false, index: zone.head });
     }
     for (at, operation) in operations.iter().enumerate() {
         let effect = operation.effect;
         let kind = match (effect.writes_absent(), effect.observes_absent() && !effect.writes()) {
-            (true, _) => Kind::Delete,
-            (_, true) => Kind::ReadAbsent,
+            (true, _) => ItemKind::Delete,
+            (_, true) => ItemKind::ReadAbsent,
             _ => continue,
         };
         let (low, high) = outside(operation.start, operation.end);
         if low > high {
-            let zone = layout.life_at(operation.start).expect("only a zone around both ends leaves nothing");
-            return Err(Conflict::WithinLife { life: layout.limits(operations, zone), operation: at as u32 });
+            let zone = layout
+                .forward_zone_at(operation.start)
+                .expect("an interval is empty only if a zone covers both of its ends");
+            return Err(Conflict::WithinLifetime { lifetime: layout.bounds(operations, zone), operation: at as u32 });
         }
         let optional = operation.end == NEVER;
-        items.push(Item { kind, low, high, point: false, optional, what: at as u32 });
+        items.push(Item { kind, low, high, is_point: false, optional, index: at as u32 });
     }
     Ok(items)
 }
 
-fn order(operations: &[Packed], layout: &Layout, items: &[Item]) -> Vec<u32> {
-    let readers = Readers::of(operations, layout);
+fn order(operations: &[PackedOp], layout: &ZoneLayout, items: &[Item]) -> Vec<u32> {
+    let readers = ClusterReads::new(operations, layout);
     let mut order = Vec::with_capacity(operations.len());
     for item in items {
         match item.kind {
-            Kind::Delete | Kind::ReadAbsent => order.push(item.what),
-            Kind::Fill | Kind::Create => readers.write_chain(operations, layout, item.what, &mut order),
+            ItemKind::Delete | ItemKind::ReadAbsent => order.push(item.index),
+            ItemKind::Fill | ItemKind::Create => readers.append_chain(operations, layout, item.index, &mut order),
         }
     }
     order

@@ -1,196 +1,204 @@
-//! Shrinks "these operations have no order" to few operations.
+//! Minimizes a set of operations that has no linearization.
 //!
-//! Four ways of leaving operations out are sound, each because an order of the whole would give an order of the rest:
-//! * keep a prefix in time, in which operations that were still running may or may not have happened;
-//! * keep what comes after a read: when it took effect, the key held what it returned. So operations that were over
-//!   before it began do not matter, and operations that ran beside it may have come first;
-//! * leave out a read;
-//! * leave out a value: every operation that saw it, and then some or all writes of values that no remaining operation
-//!   saw. The remaining operations saw only values all of whose writes remain, so their last write stays their last
-//!   write.
+//! Four reductions are sound, because a linearization of the full set would yield one of the reduced set:
+//! * Keep a prefix in time. Operations still in flight at its end become indeterminate.
+//! * Keep the suffix from a read. The key held the returned value at the read's linearization point, so operations that
+//!   completed before its invocation are irrelevant, and concurrent operations may have preceded it.
+//! * Remove a read.
+//! * Remove a value: first every operation that observed it, then any writes of values that no remaining operation
+//!   observed. All writes of each remaining observed value are kept, so every remaining operation keeps its last
+//!   preceding write.
 //!
-//! Leaving out a write whose value is still seen would invent a violation.
+//! Removing a write whose value is still observed would create a false violation.
 
-use super::keys::{Instant, Packed};
-use super::zones::{self, Conflict, Zones};
+use super::partition_by_key::{EventTime, PackedOp};
+use super::zones::{self, Conflict, ZoneResult};
 use crate::sort::ColdSort;
 use std::collections::BTreeSet;
 
-/// A value, or absence.
+/// A value, or `None` for absence.
 type Value = Option<u64>;
 
-/// Operations with their positions in the key.
-type Kept = Vec<(u32, Packed)>;
+/// Operations paired with their indices within the key.
+type IndexedOps = Vec<(u32, PackedOp)>;
 
-fn saw(operation: &Packed) -> Option<Value> {
+fn observed_value(operation: &PackedOp) -> Option<Value> {
     let effect = operation.effect;
     effect.observes().then(|| (!effect.observes_absent()).then_some(operation.observed))
 }
 
-fn wrote(operation: &Packed) -> Option<Value> {
+fn written_value(operation: &PackedOp) -> Option<Value> {
     let effect = operation.effect;
     effect.writes().then(|| (!effect.writes_absent()).then_some(operation.written))
 }
 
-/// Decides whether operations have no order; `None` if that could not be decided.
-pub(super) trait Fails: FnMut(&[Packed]) -> Option<bool> {}
+/// A function that returns whether operations have no linearization, or `None` if it is inconclusive.
+pub(super) trait ViolationOracle: FnMut(&[PackedOp]) -> Option<bool> {}
 
-impl<F: FnMut(&[Packed]) -> Option<bool>> Fails for F {}
+impl<F: FnMut(&[PackedOp]) -> Option<bool>> ViolationOracle for F {}
 
-fn fail(kept: &[(u32, Packed)], fails: &mut impl Fails) -> bool {
-    let bare: Vec<Packed> = kept.iter().map(|(_, operation)| *operation).collect();
-    fails(&bare) == Some(true)
+fn is_known_violation(kept: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> bool {
+    let operations: Vec<PackedOp> = kept.iter().map(|(_, operation)| *operation).collect();
+    is_violation(&operations) == Some(true)
 }
 
-/// Explains by few operations why `all` have no order; `fails` checks parts. Operations of the conflict are positions
-/// in `all`.
-pub(super) fn explain(all: &[Packed], mut fails: impl Fails) -> Conflict {
-    let whole: Kept = all.iter().enumerate().map(|(at, operation)| (at as u32, *operation)).collect();
-    let Prefix { mut kept, mut until, mut first } = prefix(&whole, &mut fails);
-    // An answer that only says what the state was not depends on every write, and so does an append.
-    let by_value = all.iter().all(|operation| !operation.effect.negated() && !operation.effect.special());
+/// Minimizes the non-linearizable operations `all`, using `is_violation` to check subsets. The conflict refers to
+/// indices into `all`.
+pub(super) fn minimize(all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
+    let indexed: IndexedOps = all.iter().enumerate().map(|(at, operation)| (at as u32, *operation)).collect();
+    let Prefix { mut kept, mut until, mut is_minimal } = shortest_prefix(&indexed, &mut is_violation);
+    // A result that only excludes a state depends on every write, and so does an append.
+    let by_value = all.iter().all(|operation| !operation.effect.is_negated() && !operation.effect.is_special());
     if by_value {
-        drop_values(&mut kept, &mut fails);
-        if let Some(conflict) = plain(all, &kept) {
+        drop_values(&mut kept, &mut is_violation);
+        if let Some(conflict) = zone_conflict(all, &kept) {
             return conflict;
         }
     }
-    let since = suffix(&mut kept, until, &mut fails);
+    let since = shortest_suffix(&mut kept, until, &mut is_violation);
     if by_value {
-        drop_values(&mut kept, &mut fails);
-        // Without some values an earlier answer may now be the first that has no order.
-        let shorter = prefix(&kept, &mut fails);
-        if fail(&shorter.kept, &mut fails) {
-            Prefix { kept, until, first } = shorter;
+        drop_values(&mut kept, &mut is_violation);
+        // With fewer values, an earlier response may now be the first that cannot be linearized.
+        let shorter = shortest_prefix(&kept, &mut is_violation);
+        if is_known_violation(&shorter.kept, &mut is_violation) {
+            Prefix { kept, until, is_minimal } = shorter;
         }
     }
-    drop_reads(&mut kept, since, &mut fails);
+    drop_reads(&mut kept, since, &mut is_violation);
     if by_value {
-        drop_values(&mut kept, &mut fails);
+        drop_values(&mut kept, &mut is_violation);
     }
-    let breaks = last_answer(&kept, until, first, &mut fails);
+    let breaking_operation = breaking_response(&kept, until, is_minimal, &mut is_violation);
     let mut operations: Vec<u32> = kept.into_iter().map(|(at, _)| at).collect();
     operations.extend(since.filter(|since| !operations.contains(since)));
-    Conflict::Exhausted { operations, since, breaks, until }
+    Conflict::NoLinearization { operations, since, breaking_operation, until }
 }
 
-/// A prefix in time that fails.
+/// A prefix in time that has no linearization.
 struct Prefix {
-    kept: Kept,
-    until: Instant,
-    /// Whether it is known to be the shortest: the answers before its last instant have an order.
-    first: bool,
+    kept: IndexedOps,
+    until: EventTime,
+    /// Whether the prefix is known to be minimal, meaning that the responses before its last instant are linearizable.
+    is_minimal: bool,
 }
 
-/// The shortest prefix that fails, as far as that could be decided.
-fn prefix(all: &[(u32, Packed)], fails: &mut impl Fails) -> Prefix {
-    let mut ends: Vec<Instant> = all.iter().map(|(_, operation)| operation.end).collect();
+/// Returns the shortest prefix that is known to have no linearization.
+fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> Prefix {
+    let mut ends: Vec<EventTime> = all.iter().map(|(_, operation)| operation.end).collect();
     ends.sort_unstable();
-    // Before the first answer there is nothing to explain.
-    let (mut low, mut high, mut first) = (0, ends.len().saturating_sub(1), true);
+    // There is nothing to explain before the first response.
+    let (mut low, mut high, mut is_minimal) = (0, ends.len().saturating_sub(1), true);
     while low < high {
         let middle = (low + high) / 2;
-        let bare: Vec<Packed> = cut(all, ends[middle]).into_iter().map(|(_, operation)| operation).collect();
-        match fails(&bare) {
+        let operations: Vec<PackedOp> =
+            truncated(all, ends[middle]).into_iter().map(|(_, operation)| operation).collect();
+        match is_violation(&operations) {
             Some(true) => high = middle,
-            // At the end of the search this is about the prefix right before the one that is returned.
-            decided => (low, first) = (middle + 1, decided == Some(false)),
+            // When the loop ends, this describes the prefix just shorter than the returned one.
+            decided => (low, is_minimal) = (middle + 1, decided == Some(false)),
         }
     }
     let until = ends.get(high).copied().unwrap_or(0);
-    Prefix { kept: cut(all, until), until, first }
+    Prefix { kept: truncated(all, until), until, is_minimal }
 }
 
-fn cut(all: &[(u32, Packed)], until: Instant) -> Kept {
+fn truncated(all: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
     let started = all.iter().filter(|(_, operation)| operation.start < until);
     let cut = started.filter_map(|(at, operation)| match operation.end <= until {
         true => Some((*at, *operation)),
-        // A read that was still running says nothing.
-        false => operation.effect.writes().then(|| (*at, operation.made_optional())),
+        // A read that is still in flight constrains nothing.
+        false => operation.effect.writes().then(|| (*at, operation.to_optional())),
     });
     cut.collect()
 }
 
-/// Cuts off the operations before the latest read from which on there is still no order. Returns that read.
-fn suffix(kept: &mut Kept, until: Instant, fails: &mut impl Fails) -> Option<u32> {
-    let tells = |operation: &Packed| {
+/// Finds the latest read from which the operations still have no linearization, removes the operations before it, and
+/// returns it.
+fn shortest_suffix(kept: &mut IndexedOps, until: EventTime, is_violation: &mut impl ViolationOracle) -> Option<u32> {
+    let reveals_state = |operation: &PackedOp| {
         let effect = operation.effect;
-        effect.observes() && !effect.negated() && !effect.special() && !effect.writes() && operation.end < until
+        effect.observes() && !effect.is_negated() && !effect.is_special() && !effect.writes() && operation.end < until
     };
-    let mut reads: Kept = kept.iter().filter(|(_, operation)| tells(operation)).copied().collect();
+    let mut reads: IndexedOps = kept.iter().filter(|(_, operation)| reveals_state(operation)).copied().collect();
     reads.cold_sort_by_key(|(at, operation)| (operation.end, *at));
-    // A later read leaves fewer operations, so if they have no order, those from an earlier read have none either.
+    // Binary search is valid: if the suffix from a read has no linearization, neither does the suffix from an earlier
+    // read.
     let (mut low, mut high) = (0, reads.len());
     while low < high {
         let middle = (low + high) / 2;
-        if fail(&from(kept, reads[middle]), fails) { low = middle + 1 } else { high = middle }
+        if is_known_violation(&suffix_from(kept, reads[middle]), is_violation) {
+            low = middle + 1
+        } else {
+            high = middle
+        }
     }
     let read = reads[low.checked_sub(1)?];
-    *kept = from(kept, read);
+    *kept = suffix_from(kept, read);
     Some(read.0)
 }
 
-/// The operations that remain to be explained from a read on. The read itself becomes a write of what it returned.
-fn from(kept: &[(u32, Packed)], (read, since): (u32, Packed)) -> Kept {
-    let left = kept.iter().filter(|(_, operation)| operation.end > since.start);
-    let left = left.filter_map(|(at, operation)| match operation.start > since.end {
-        _ if *at == read => Some((*at, operation.made_write())),
+/// Returns the suffix that starts at a read. The read becomes a write of the value that it returned.
+fn suffix_from(kept: &[(u32, PackedOp)], (read, since): (u32, PackedOp)) -> IndexedOps {
+    let remaining = kept.iter().filter(|(_, operation)| operation.end > since.start);
+    let remaining = remaining.filter_map(|(at, operation)| match operation.start > since.end {
+        _ if *at == read => Some((*at, operation.to_write())),
         true => Some((*at, *operation)),
-        false => operation.effect.writes().then(|| (*at, operation.made_optional())),
+        false => operation.effect.writes().then(|| (*at, operation.to_optional())),
     });
-    left.collect()
+    remaining.collect()
 }
 
-/// Leaves out values, first many at a time and then fewer (Zeller & Hildebrandt's ddmin, complements only).
-fn drop_values(kept: &mut Kept, fails: &mut impl Fails) {
-    let mut values: Vec<Value> = kept.iter().filter_map(|(_, operation)| saw(operation)).collect();
+/// Removes values in chunks of decreasing size (Zeller and Hildebrandt's ddmin, testing complements only).
+fn drop_values(kept: &mut IndexedOps, is_violation: &mut impl ViolationOracle) {
+    let mut values: Vec<Value> = kept.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
     values.sort_unstable();
     values.dedup();
     in_chunks(values, |dropped| {
-        let rest = without(kept, dropped);
-        let fails = fail(&rest, fails);
-        if fails {
+        let rest = without_values(kept, dropped);
+        let is_violation = is_known_violation(&rest, is_violation);
+        if is_violation {
             *kept = rest;
         }
-        fails
+        is_violation
     });
-    // One write of a value that was never seen may be needed, as it replaces a value that was seen later; but hardly
-    // all are.
-    let seen: BTreeSet<Value> = kept.iter().filter_map(|(_, operation)| saw(operation)).collect();
-    let unseen =
-        |operation: &Packed| saw(operation).is_none() && wrote(operation).is_some_and(|value| !seen.contains(&value));
+    // An unobserved write may be needed because it overwrites a value that is observed later, but usually not all of
+    // them are.
+    let seen: BTreeSet<Value> = kept.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
+    let unseen = |operation: &PackedOp| {
+        observed_value(operation).is_none() && written_value(operation).is_some_and(|value| !seen.contains(&value))
+    };
     let writes: Vec<u32> = kept.iter().filter(|(_, operation)| unseen(operation)).map(|(at, _)| *at).collect();
-    drop_each(kept, writes, fails);
+    drop_each(kept, writes, is_violation);
 }
 
-/// Leaves out reads in the same way.
-fn drop_reads(kept: &mut Kept, since: Option<u32>, fails: &mut impl Fails) {
-    let is_read = |(at, operation): &&(u32, Packed)| !operation.effect.writes() && Some(*at) != since;
+/// Removes reads in chunks of decreasing size.
+fn drop_reads(kept: &mut IndexedOps, since: Option<u32>, is_violation: &mut impl ViolationOracle) {
+    let is_read = |(at, operation): &&(u32, PackedOp)| !operation.effect.writes() && Some(*at) != since;
     let reads: Vec<u32> = kept.iter().filter(is_read).map(|(at, _)| *at).collect();
-    drop_each(kept, reads, fails);
+    drop_each(kept, reads, is_violation);
 }
 
-fn drop_each(kept: &mut Kept, positions: Vec<u32>, fails: &mut impl Fails) {
+fn drop_each(kept: &mut IndexedOps, positions: Vec<u32>, is_violation: &mut impl ViolationOracle) {
     in_chunks(positions, |dropped| {
         let dropped: BTreeSet<u32> = dropped.iter().copied().collect();
-        let rest: Kept = kept.iter().filter(|(at, _)| !dropped.contains(at)).copied().collect();
-        let fails = fail(&rest, fails);
-        if fails {
+        let rest: IndexedOps = kept.iter().filter(|(at, _)| !dropped.contains(at)).copied().collect();
+        let is_violation = is_known_violation(&rest, is_violation);
+        if is_violation {
             *kept = rest;
         }
-        fails
+        is_violation
     });
 }
 
-/// Offers all of `things` in chunks of decreasing size. Chunks that were taken are not offered again.
-fn in_chunks<T>(mut things: Vec<T>, mut taken: impl FnMut(&[T]) -> bool) {
-    let mut chunk = things.len().div_ceil(2);
+/// Passes `items` to `try_remove` in chunks of decreasing size. Removed chunks are not offered again.
+fn in_chunks<T>(mut items: Vec<T>, mut try_remove: impl FnMut(&[T]) -> bool) {
+    let mut chunk = items.len().div_ceil(2);
     while chunk > 0 {
         let mut at = 0;
-        while at < things.len() {
-            let end = (at + chunk).min(things.len());
-            if taken(&things[at..end]) {
-                things.drain(at..end);
+        while at < items.len() {
+            let end = (at + chunk).min(items.len());
+            if try_remove(&items[at..end]) {
+                items.drain(at..end);
             } else {
                 at = end;
             }
@@ -199,14 +207,14 @@ fn in_chunks<T>(mut things: Vec<T>, mut taken: impl FnMut(&[T]) -> bool) {
     }
 }
 
-/// The operations that remain without every one that saw one of `values`, and without writes that no remaining one saw.
-fn without(kept: &[(u32, Packed)], values: &[Value]) -> Kept {
+/// Removes every operation that observed one of `values`, and then every write that no remaining operation observed.
+fn without_values(kept: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps {
     let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
-    // If a cas goes, its write goes too, and so must every operation that saw it.
+    // Removing a cas removes its write, and therefore every operation that observed that write.
     loop {
-        let follows = |operation: &Packed| {
-            let goes = saw(operation).is_some_and(|value| dropped.contains(&value));
-            wrote(operation).filter(|value| goes && !dropped.contains(value))
+        let follows = |operation: &PackedOp| {
+            let is_removed = observed_value(operation).is_some_and(|value| dropped.contains(&value));
+            written_value(operation).filter(|value| is_removed && !dropped.contains(value))
         };
         let more: Vec<Value> = kept.iter().filter_map(|(_, operation)| follows(operation)).collect();
         if more.is_empty() {
@@ -214,42 +222,52 @@ fn without(kept: &[(u32, Packed)], values: &[Value]) -> Kept {
         }
         dropped.extend(more);
     }
-    let unseen = |operation: &Packed| saw(operation).is_some_and(|value| dropped.contains(&value));
-    let mut rest: Kept = kept.iter().filter(|(_, operation)| !unseen(operation)).copied().collect();
+    let unseen = |operation: &PackedOp| observed_value(operation).is_some_and(|value| dropped.contains(&value));
+    let mut rest: IndexedOps = kept.iter().filter(|(_, operation)| !unseen(operation)).copied().collect();
     loop {
-        let seen: BTreeSet<Value> = rest.iter().filter_map(|(_, operation)| saw(operation)).collect();
+        let seen: BTreeSet<Value> = rest.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
         let before = rest.len();
-        rest.retain(|(_, operation)| wrote(operation).is_none_or(|value| seen.contains(&value)));
+        rest.retain(|(_, operation)| written_value(operation).is_none_or(|value| seen.contains(&value)));
         if rest.len() == before {
             return rest;
         }
     }
 }
 
-/// The zones' argument about the remaining operations, if it holds for all operations: no value that they saw is
-/// written twice, not even by an operation that was left out; and if they saw absence, no delete was left out.
-fn plain(all: &[Packed], kept: &[(u32, Packed)]) -> Option<Conflict> {
-    let part: Vec<Packed> = kept.iter().map(|(_, operation)| *operation).collect();
-    let Zones::Conflict(conflict) = zones::decide::<0>(&part) else { return None };
-    let named: BTreeSet<Value> = part.iter().filter_map(saw).collect();
-    let writes = |of: &[Packed], value: Value| of.iter().filter(|operation| wrote(operation) == Some(value)).count();
-    let whole = named.into_iter().all(|value| writes(all, value) == writes(&part, value));
-    whole.then(|| conflict.renamed(&|at| kept[at as usize].0))
+/// Returns the zone conflict among the remaining operations, if it also holds for the full history.
+///
+/// This requires that no write of an observed value was removed, and that no delete was removed if absence was
+/// observed.
+fn zone_conflict(all: &[PackedOp], kept: &[(u32, PackedOp)]) -> Option<Conflict> {
+    let subset: Vec<PackedOp> = kept.iter().map(|(_, operation)| *operation).collect();
+    let ZoneResult::Conflict(conflict) = zones::decide::<0>(&subset) else { return None };
+    let observed: BTreeSet<Value> = subset.iter().filter_map(observed_value).collect();
+    let writes = |operations: &[PackedOp], value: Value| {
+        operations.iter().filter(|operation| written_value(operation) == Some(value)).count()
+    };
+    let is_complete = observed.into_iter().all(|value| writes(all, value) == writes(&subset, value));
+    is_complete.then(|| conflict.map_operations(&|at| kept[at as usize].0))
 }
 
-/// The operation whose answer ends the prefix, if there is an order without that answer. There is one if the prefix is
-/// known to be the shortest and the answer is the only one at its instant. This costs nothing more, so it is also known
-/// for arguments whose budget ended before they were short.
-fn last_answer(kept: &[(u32, Packed)], until: Instant, first: bool, fails: &mut impl Fails) -> Option<u32> {
-    let mut ended = kept.iter().filter(|(_, operation)| operation.end == until && !operation.effect.optional());
+/// Returns the operation whose response ends the prefix, if the prefix is linearizable without that response.
+///
+/// That is the case if the prefix is minimal and no other response has the same time. This test needs no search, so it
+/// works even if the budget ran out during minimization.
+fn breaking_response(
+    kept: &[(u32, PackedOp)],
+    until: EventTime,
+    is_minimal: bool,
+    is_violation: &mut impl ViolationOracle,
+) -> Option<u32> {
+    let mut ended = kept.iter().filter(|(_, operation)| operation.end == until && !operation.effect.is_optional());
     let last = ended.next()?;
-    if first && ended.next().is_none() {
+    if is_minimal && ended.next().is_none() {
         return Some(last.0);
     }
     let others = kept.iter().filter_map(|(at, operation)| match *at == last.0 {
-        true => operation.effect.writes().then(|| operation.made_optional()),
+        true => operation.effect.writes().then(|| operation.to_optional()),
         false => Some(*operation),
     });
-    let others: Vec<Packed> = others.collect();
-    (fails(&others) == Some(false)).then_some(last.0)
+    let others: Vec<PackedOp> = others.collect();
+    (is_violation(&others) == Some(false)).then_some(last.0)
 }

@@ -1,161 +1,175 @@
-//! Why no order exists, in terms of operation ids: small, sound and checkable by hand.
+//! Witnesses: small, sound and manually checkable proofs that no linearization exists.
 
 use schism_trace::kv::Key;
 use serde::{Deserialize, Serialize};
 
-/// The proof that one key's operations have no order.
+/// A proof that the operations on one key are not linearizable.
 ///
-/// [`super::verify::refutes`] confirms it from these operations alone. Dropping one of them may make it
-/// look wrong: a witness names everything its argument needs.
+/// [`super::verify::verify_witness`] confirms it from these operations alone. The witness lists every operation that
+/// the proof needs, so removing one may invalidate it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
-    /// The key.
+    /// The key that is not linearizable.
     pub key: Key,
-    /// Ids of all operations of the argument, by invocation.
+    /// The IDs of all operations in the proof, in order of invocation.
     pub operations: Vec<u32>,
-    /// The argument, for machines.
-    pub reason: Reason,
-    /// The argument in one sentence, for people.
+    /// The machine-readable proof.
+    pub reason: WitnessReason,
+    /// A one-sentence, human-readable explanation.
     pub sentence: String,
-    /// When it became undeniable: the last answer of the argument, in nanoseconds.
+    /// The time at which the violation became certain, in nanoseconds. This is the time of the last response in the
+    /// proof.
     pub at_ns: u64,
 }
 
-/// A chain of writes, each a cas that took the value of the one before, described by the two operations that fix when
-/// it was live: `ended_first` was over before `began_last` was invoked, if the chain is live for a stretch of time at
-/// all.
+/// The lifetime of a chain of writes, in which each cas replaced the value of the previous write.
+///
+/// Two operations bound the lifetime. If the chain must be live for an interval (a forward zone), `first_completed`
+/// completed before `last_invoked` was invoked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Life {
-    /// The writes from one operation's value to the other's, in chain order.
+pub struct ChainLifetime {
+    /// The writes that lead from one bounding operation's value to the other's, in chain order.
     pub writes: Vec<u32>,
-    /// The operation that was answered first; `None` is the initial absence.
-    pub ended_first: Option<u32>,
-    /// The operation that was invoked last; `None` is the initial absence.
-    pub began_last: Option<u32>,
+    /// The operation that completed first, or `None` for the initial absence.
+    pub first_completed: Option<u32>,
+    /// The operation that was invoked last, or `None` for the initial absence.
+    pub last_invoked: Option<u32>,
 }
 
-/// A read of absence, and the chain that came before it: between the two there must be a delete.
+/// A read of absence and a chain that precedes it. A delete must take effect between the two.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeleteNeeded {
+pub struct RequiredDelete {
     /// The read of absence.
     pub read: u32,
-    /// The chain after which the delete must have come.
-    pub after: Life,
+    /// The chain that the delete must follow.
+    pub after: ChainLifetime,
 }
 
-/// The ways in which an order can be impossible. Numbers are operation ids.
+/// The reason that no linearization exists. All numbers are operation IDs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Reason {
-    /// No state explains this answer.
+pub enum WitnessReason {
+    /// No state explains an operation's response.
     Impossible {
-        /// The operation.
+        /// The operation with the impossible response.
         operation: u32,
     },
-    /// It saw a value that no operation wrote.
+    /// An operation observed a value that was never written.
     NeverWritten {
-        /// The operation.
+        /// The operation that observed the value.
         operation: u32,
     },
-    /// Two cas took the same value, each as if the other had not happened.
-    TakenTwice {
-        /// What wrote the value; `None` is the initial absence.
+    /// Two cas operations both replaced the same value.
+    Fork {
+        /// The write of the value, or `None` for the initial absence.
         writer: Option<u32>,
-        /// The two.
+        /// The two cas operations.
         cas: [u32; 2],
     },
-    /// Each of these cas took the value of the one before, and the first that of the last.
+    /// The cas operations form a cycle: each replaced the value written by the previous one.
     Circular {
-        /// The operations.
+        /// The operations in the cycle.
         cas: Vec<u32>,
     },
-    /// The values say that `later` comes after `earlier`, but it was over before `earlier` began.
+    /// The values require `later` to follow `earlier`, but `later` completed before `earlier` was invoked.
     OutOfOrder {
-        /// The operation that was over too early.
+        /// The operation that completed too early.
         later: u32,
-        /// The operation that began too late.
+        /// The operation that was invoked too late.
         earlier: u32,
         /// The writes that connect the two, in chain order.
         writes: Vec<u32>,
     },
-    /// Two chains, each of which had to be live while the other was.
+    /// Two chains would have to be live at the same time.
     Overlap {
-        /// One chain.
-        one: Life,
-        /// The other.
-        other: Life,
+        /// The first chain.
+        first: ChainLifetime,
+        /// The second chain.
+        second: ChainLifetime,
     },
-    /// A delete or a read of absence, all of it while a value had to be live.
-    WithinLife {
+    /// A delete or a read of absence lies entirely within the lifetime of a value.
+    WithinLifetime {
         /// The chain that was live.
-        life: Life,
-        /// The operation inside.
+        lifetime: ChainLifetime,
+        /// The delete or read of absence.
         operation: u32,
     },
-    /// Each read needs a delete of its own, and there are fewer deletes that can serve them than reads.
+    /// Each read of absence needs its own delete, but fewer deletes are available than reads.
     TooFewDeletes {
-        /// The reads.
-        needs: Vec<DeleteNeeded>,
-        /// Every delete that can serve any of them.
+        /// The reads that need a delete.
+        needs: Vec<RequiredDelete>,
+        /// Every delete that could serve one of the reads.
         deletes: Vec<u32>,
-        /// Lives in which no delete or read of absence fits.
-        lives: Vec<Life>,
+        /// The lifetimes during which no delete or read of absence can take effect.
+        lifetimes: Vec<ChainLifetime>,
     },
-    /// Every order of these was tried. The operations still running at `until_ns` may or may not have happened.
-    NoOrder {
-        /// The operations.
+    /// An exhaustive search found no linearization. Operations still in flight at `until_ns` are treated as
+    /// indeterminate.
+    NoLinearization {
+        /// The operations that were searched.
         operations: Vec<u32>,
-        /// The read from which the argument starts, if it does not start at the beginning: the key held what it read
-        /// when it took effect. So operations that were over before it do not matter, and operations that ran beside it
-        /// may have come first.
+        /// The read at which the proof starts, or `None` if it starts at the beginning of the history. The key held the
+        /// returned value when the read took effect, so earlier operations are irrelevant and concurrent ones may have
+        /// preceded it.
         since: Option<u32>,
-        /// The operation that breaks it, if it is known: without its answer the others have an order.
-        breaks: Option<u32>,
-        /// The history was examined up to this instant, in nanoseconds.
+        /// The operation without whose response the others are linearizable, if known.
+        breaking_operation: Option<u32>,
+        /// The time up to which the history was examined, in nanoseconds.
         until_ns: u64,
     },
 }
 
-impl Life {
+impl ChainLifetime {
     fn operations(&self) -> impl Iterator<Item = u32> + '_ {
-        self.writes.iter().copied().chain(self.ended_first).chain(self.began_last)
+        self.writes.iter().copied().chain(self.first_completed).chain(self.last_invoked)
     }
 }
 
-impl Reason {
-    /// The operations without which the argument cannot be followed, the one that breaks it first.
-    pub fn essential(&self) -> Vec<u32> {
-        let ends = |life: &Life| life.began_last.into_iter().chain(life.ended_first);
+impl WitnessReason {
+    /// Returns the operations that are needed to follow the proof, starting with the one that breaks linearizability.
+    pub fn essential_operations(&self) -> Vec<u32> {
+        let ends = |lifetime: &ChainLifetime| lifetime.last_invoked.into_iter().chain(lifetime.first_completed);
         match self {
-            Reason::Impossible { operation } | Reason::NeverWritten { operation } => vec![*operation],
-            Reason::TakenTwice { writer, cas } => cas.iter().chain(writer).copied().collect(),
-            Reason::Circular { cas } => cas.clone(),
-            Reason::OutOfOrder { later, earlier, .. } => vec![*earlier, *later],
-            Reason::Overlap { one, other } => ends(one).chain(ends(other)).collect(),
-            Reason::WithinLife { life, operation } => std::iter::once(*operation).chain(ends(life)).collect(),
-            Reason::TooFewDeletes { needs, deletes, .. } => {
+            WitnessReason::Impossible { operation } | WitnessReason::NeverWritten { operation } => vec![*operation],
+            WitnessReason::Fork { writer, cas } => cas.iter().chain(writer).copied().collect(),
+            WitnessReason::Circular { cas } => cas.clone(),
+            WitnessReason::OutOfOrder { later, earlier, .. } => vec![*earlier, *later],
+            WitnessReason::Overlap { first, second } => ends(first).chain(ends(second)).collect(),
+            WitnessReason::WithinLifetime { lifetime, operation } => {
+                std::iter::once(*operation).chain(ends(lifetime)).collect()
+            }
+            WitnessReason::TooFewDeletes { needs, deletes, .. } => {
                 let reads = needs.iter().map(|need| need.read);
                 let chains = needs.iter().flat_map(|need| ends(&need.after));
                 reads.chain(chains).chain(deletes.iter().copied()).collect()
             }
-            Reason::NoOrder { since, breaks, .. } => breaks.iter().chain(since).copied().collect(),
+            WitnessReason::NoLinearization { since, breaking_operation, .. } => {
+                breaking_operation.iter().chain(since).copied().collect()
+            }
         }
     }
 
-    /// Every operation the argument names, ascending.
+    /// Returns every operation that the proof refers to, in ascending order.
     pub fn operations(&self) -> Vec<u32> {
         let mut all: Vec<u32> = match self {
-            Reason::Impossible { operation } | Reason::NeverWritten { operation } => vec![*operation],
-            Reason::TakenTwice { writer, cas } => writer.iter().chain(cas).copied().collect(),
-            Reason::Circular { cas } => cas.clone(),
-            Reason::OutOfOrder { later, earlier, writes } => writes.iter().copied().chain([*later, *earlier]).collect(),
-            Reason::Overlap { one, other } => one.operations().chain(other.operations()).collect(),
-            Reason::WithinLife { life, operation } => life.operations().chain([*operation]).collect(),
-            Reason::TooFewDeletes { needs, deletes, lives } => {
-                let needs = needs.iter().flat_map(|need| need.after.operations().chain([need.read]));
-                needs.chain(deletes.iter().copied()).chain(lives.iter().flat_map(Life::operations)).collect()
+            WitnessReason::Impossible { operation } | WitnessReason::NeverWritten { operation } => vec![*operation],
+            WitnessReason::Fork { writer, cas } => writer.iter().chain(cas).copied().collect(),
+            WitnessReason::Circular { cas } => cas.clone(),
+            WitnessReason::OutOfOrder { later, earlier, writes } => {
+                writes.iter().copied().chain([*later, *earlier]).collect()
             }
-            Reason::NoOrder { operations, .. } => operations.clone(),
+            WitnessReason::Overlap { first, second } => first.operations().chain(second.operations()).collect(),
+            WitnessReason::WithinLifetime { lifetime, operation } => {
+                lifetime.operations().chain([*operation]).collect()
+            }
+            WitnessReason::TooFewDeletes { needs, deletes, lifetimes } => {
+                let needs = needs.iter().flat_map(|need| need.after.operations().chain([need.read]));
+                needs
+                    .chain(deletes.iter().copied())
+                    .chain(lifetimes.iter().flat_map(ChainLifetime::operations))
+                    .collect()
+            }
+            WitnessReason::NoLinearization { operations, .. } => operations.clone(),
         };
         all.sort_unstable();
         all.dedup();

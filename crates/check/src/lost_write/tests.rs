@@ -1,47 +1,48 @@
-//! Violations, near-misses, and soundness against brute force.
+//! Tests of violations, near misses, and soundness against brute force.
 
 use super::*;
-use crate::history::{Acknowledger, Status};
+use crate::history::{Acknowledger, OperationStatus};
 use rand::Rng;
 use schism_trace::HostId;
-use schism_trace::kv::{Response, Tag};
+use schism_trace::kv::{RequestId, Response};
 use schism_trace::rng;
 
 const KEY: Key = Key(7);
 
-fn operation(id: u32, op: Op, span: (u64, u64), status: Status) -> Operation {
-    let tag = Tag { session: u64::from(id), sequence: 1 };
+fn operation(id: u32, op: Op, span: (u64, u64), status: OperationStatus) -> Operation {
+    let request_id = RequestId { session: u64::from(id), sequence: 1 };
     let (start_ns, end_ns) = span;
-    Operation { id, client: id, tag, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+    Operation { id, client: id, tag: request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
 }
 
-fn ok(outcome: Response) -> Status {
-    Status::Ok { outcome, by: Some(Acknowledger { node: HostId(1), term: 1 }) }
+fn ok(outcome: Response) -> OperationStatus {
+    OperationStatus::Ok { outcome, by: Some(Acknowledger { node: HostId(1), term: 1 }) }
 }
 
-fn put(value: u64) -> (Op, Status) {
+fn put(value: u64) -> (Op, OperationStatus) {
     (Op::Put { key: KEY, value }, ok(Response::Done))
 }
 
-fn get(value: Option<u64>) -> (Op, Status) {
+fn get(value: Option<u64>) -> (Op, OperationStatus) {
     (Op::Get { key: KEY }, ok(Response::Value(value)))
 }
 
-fn cas(expected: Option<u64>, new: u64) -> (Op, Status) {
+fn cas(expected: Option<u64>, new: u64) -> (Op, OperationStatus) {
     (Op::Cas { key: KEY, expected, new }, ok(Response::Swapped))
 }
 
-fn delete() -> (Op, Status) {
+fn delete() -> (Op, OperationStatus) {
     (Op::Delete { key: KEY }, ok(Response::Done))
 }
 
-fn unknown((op, _): (Op, Status)) -> (Op, Status) {
-    (op, Status::Info)
+fn unknown((op, _): (Op, OperationStatus)) -> (Op, OperationStatus) {
+    (op, OperationStatus::Info)
 }
 
-/// Ids of lost writes and of the operations that prove it. Operations are (start, end, what), ids from 0.
-fn losses(operations: &[(u64, u64, (Op, Status))]) -> Vec<[u32; 2]> {
-    let operation = |(id, (start, end, (op, status))): (usize, &(u64, u64, (Op, Status)))| {
+/// Returns the IDs of each lost write and of the operation that proves the loss. Operations are
+/// `(start, end, (op, status))`, with IDs from 0.
+fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
+    let operation = |(id, (start, end, (op, status))): (usize, &(u64, u64, (Op, OperationStatus)))| {
         operation(id as u32, *op, (*start, *end), *status)
     };
     let mut history = History { operations: operations.iter().enumerate().map(operation).collect() };
@@ -51,9 +52,9 @@ fn losses(operations: &[(u64, u64, (Op, Status))]) -> Vec<[u32; 2]> {
 }
 
 #[test]
-fn a_put_that_an_older_value_outlives_is_lost() {
+fn put_is_lost_if_an_older_value_is_read_later() {
     assert_eq!(losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]), [[1, 2]]);
-    // The same, where a read and not the writer shows that the older value is older.
+    // Here a read, rather than the write, shows that the other value is older.
     assert_eq!(
         losses(&[(0, 1, unknown(put(1))), (2, 3, get(Some(1))), (4, 5, put(2)), (6, 7, get(Some(1)))]),
         [[2, 3]]
@@ -61,14 +62,14 @@ fn a_put_that_an_older_value_outlives_is_lost() {
 }
 
 #[test]
-fn a_concurrent_or_overwritten_put_is_not_lost() {
+fn concurrent_or_overwritten_put_is_not_lost() {
     assert_eq!(losses(&[(0, 3, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]), [] as [[u32; 2]; 0]);
     assert!(losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, put(3)), (6, 7, get(Some(3)))]).is_empty());
     assert!(losses(&[(0, 1, unknown(put(1))), (2, 3, put(2)), (4, 5, get(Some(1)))]).is_empty());
 }
 
 #[test]
-fn a_stale_read_is_not_a_lost_write() {
+fn stale_read_is_not_a_lost_write() {
     let stale = [(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1))), (6, 7, get(Some(2)))];
     assert!(losses(&stale).is_empty());
     let stale_then_descendant = [(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1))), (6, 7, cas(Some(2), 3))];
@@ -76,7 +77,7 @@ fn a_stale_read_is_not_a_lost_write() {
 }
 
 #[test]
-fn of_two_cas_from_one_value_the_one_not_seen_again_is_lost() {
+fn unobserved_branch_of_a_cas_fork_is_lost() {
     let fork = [(0, 1, put(1)), (2, 9, cas(Some(1), 2)), (2, 9, cas(Some(1), 3)), (10, 11, get(Some(3)))];
     assert_eq!(losses(&fork), [[1, 3]]);
     let chain = [(0, 1, put(1)), (2, 9, cas(Some(1), 2)), (2, 9, cas(Some(2), 3)), (10, 11, get(Some(3)))];
@@ -84,14 +85,17 @@ fn of_two_cas_from_one_value_the_one_not_seen_again_is_lost() {
 }
 
 #[test]
-fn a_delete_is_lost_when_the_value_is_back() {
+fn delete_is_lost_if_the_value_reappears() {
     assert_eq!(losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1)))]), [[1, 2]]);
     assert!(losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, put(2)), (6, 7, get(Some(2)))]).is_empty());
-    assert!(losses(&[(0, 4, put(1)), (2, 3, delete()), (5, 6, get(Some(1)))]).is_empty(), "put may come second");
+    assert!(
+        losses(&[(0, 4, put(1)), (2, 3, delete()), (5, 6, get(Some(1)))]).is_empty(),
+        "the put may follow the delete"
+    );
 }
 
 #[test]
-fn a_delete_that_was_seen_later_is_not_lost_unless_another_one_explains_that() {
+fn observed_delete_is_not_lost_unless_another_delete_explains_the_read() {
     let stale = [(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1))), (6, 7, get(None))];
     assert!(losses(&stale).is_empty());
     let by_another = |seen_at| {
@@ -102,9 +106,9 @@ fn a_delete_that_was_seen_later_is_not_lost_unless_another_one_explains_that() {
     assert!(by_another(5).is_empty(), "before");
 }
 
-/// All writes are concurrent, so that only their values say what came after what.
+/// All writes are concurrent, so only their values reveal their order.
 #[test]
-fn a_family_says_what_is_lost_where_times_do_not() {
+fn lineage_detects_loss_among_concurrent_writes() {
     let fork = [(0, 9, put(1)), (0, 9, cas(Some(1), 2)), (0, 9, cas(Some(1), 3)), (10, 11, get(Some(3)))];
     assert_eq!(losses(&fork), [[1, 3]]);
     let backwards = [
@@ -117,12 +121,12 @@ fn a_family_says_what_is_lost_where_times_do_not() {
     assert!(losses(&backwards).is_empty());
     let later = [&backwards[..], &[(12, 13, put(5)), (14, 15, get(Some(4)))]].concat();
     assert_eq!(losses(&later), [[5, 6]]);
-    let circle = [(0, 1, cas(Some(2), 1)), (0, 1, cas(Some(1), 2)), (2, 3, get(None))];
-    assert!(losses(&circle).is_empty(), "of these values nothing is known");
+    let cycle = [(0, 1, cas(Some(2), 1)), (0, 1, cas(Some(1), 2)), (2, 3, get(None))];
+    assert!(losses(&cycle).is_empty(), "nothing can be concluded from a cycle");
 }
 
 #[test]
-fn absence_proves_a_loss_only_where_no_delete_explains_it() {
+fn absence_proves_loss_only_if_no_delete_explains_it() {
     assert_eq!(losses(&[(0, 1, put(1)), (2, 3, get(None))]), [[0, 1]]);
     assert!(losses(&[(0, 1, put(1)), (0, 2, delete()), (3, 4, get(None))]).is_empty(), "concurrent delete");
     assert!(losses(&[(2, 3, put(1)), (0, 1, unknown(delete())), (4, 5, get(None))]).is_empty(), "a late delete");
@@ -131,14 +135,14 @@ fn absence_proves_a_loss_only_where_no_delete_explains_it() {
 }
 
 #[test]
-fn creating_an_absent_key_proves_that_nothing_was_there() {
+fn cas_from_absence_proves_earlier_write_lost() {
     assert_eq!(losses(&[(0, 1, put(1)), (2, 3, cas(None, 2)), (4, 5, get(Some(2)))]), [[0, 1]]);
     assert_eq!(losses(&[(0, 1, put(1)), (0, 3, cas(None, 2)), (4, 5, get(Some(2)))]), [[0, 2]]);
     assert!(losses(&[(0, 1, put(1)), (0, 3, delete()), (2, 3, cas(None, 2)), (4, 5, get(Some(2)))]).is_empty());
 }
 
 #[test]
-fn a_loss_says_who_when_and_where() {
+fn certificate_names_clients_times_and_nodes() {
     let history = History {
         operations: vec![
             operation(0, put(17).0, (0, 1_000_000_000), put(17).1),
@@ -151,19 +155,19 @@ fn a_loss_says_who_when_and_where() {
     assert_eq!((certificate.terms.len(), certificate.at_ns), (2, Some(9_900_000_000)));
     assert_eq!(
         certificate.sentence,
-        "client 1's put k7=21, acknowledged by n1 at 4.210 s, is gone: client 2 read 17 at n1 at 9.800 s although nothing overwrote it"
+        "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.800 s although nothing overwrote it"
     );
 }
 
-/// Whether some order of the operations explains one key: tries every prefix of choices.
+/// Returns `true` if the operations on one key are linearizable, by brute force.
 fn linearizable(operations: &[Operation]) -> bool {
     fn end(operation: &Operation) -> u64 {
-        if operation.status == Status::Info { u64::MAX } else { operation.end_ns }
+        if operation.status == OperationStatus::Info { u64::MAX } else { operation.end_ns }
     }
     fn search(operations: &[Operation], done: u32, state: Option<u64>) -> bool {
         let open = |index: &usize| done & (1 << index) == 0;
         let pending: Vec<usize> = (0..operations.len()).filter(open).collect();
-        if pending.iter().all(|index| operations[*index].status == Status::Info) {
+        if pending.iter().all(|index| operations[*index].status == OperationStatus::Info) {
             return true;
         }
         let deadline = pending.iter().map(|index| end(&operations[*index])).min().unwrap();
@@ -183,7 +187,7 @@ fn linearizable(operations: &[Operation]) -> bool {
     search(operations, 0, None)
 }
 
-/// A small random history: mostly nonsense, so that both verdicts are common.
+/// Generates a small history with arbitrary responses, so that both verdicts are common.
 fn random_history(seed: u64) -> History {
     let mut random = rng::stream(seed, "lost-write");
     let mut below = |bound: u64| random.next_u64() % bound;
@@ -192,7 +196,7 @@ fn random_history(seed: u64) -> History {
     for id in 0..count {
         let start = below(12);
         let span = (start, start + below(5));
-        let some_value = |draw: u64| (draw > 0).then_some(draw);
+        let some_value = |value: u64| (value > 0).then_some(value);
         let (op, status) = match below(9) {
             0 | 1 => put(id + 1),
             2 | 3 => cas(some_value(below(count + 1)), id + 1),
@@ -203,7 +207,7 @@ fn random_history(seed: u64) -> History {
             }
             _ => get(some_value(below(count + 1))),
         };
-        let status = if below(8) == 0 { Status::Info } else { status };
+        let status = if below(8) == 0 { OperationStatus::Info } else { status };
         operations.push(operation(id as u32, op, span, status));
     }
     let mut history = History { operations };
@@ -211,10 +215,9 @@ fn random_history(seed: u64) -> History {
     history
 }
 
-/// A history with a write reported lost cannot be explained by any order; with everything visible again, none is
-/// reported.
+/// Soundness: a history with a reported lost write is never linearizable.
 #[test]
-fn never_fires_on_a_linearizable_history() {
+fn linearizable_history_has_no_lost_writes() {
     let (mut linearizable_histories, mut fired) = (0, 0);
     for seed in 0..200_000 {
         let history = random_history(seed);
@@ -224,6 +227,6 @@ fn never_fires_on_a_linearizable_history() {
         linearizable_histories += u32::from(legal);
         fired += u32::from(!lost.is_empty());
     }
-    assert!(linearizable_histories > 10_000, "{linearizable_histories} linearizable histories tried the check");
-    assert!(fired > 10_000, "{fired} histories had a lost write");
+    assert!(linearizable_histories > 10_000, "only {linearizable_histories} histories were linearizable");
+    assert!(fired > 10_000, "only {fired} histories had a lost write");
 }

@@ -1,57 +1,58 @@
-//! A bank: transfers move money between accounts, and a read answers the balances of all.
+//! The bank model: transfers move money between accounts, and a read returns all balances.
 //!
-//! A store that reads one state of all accounts, as snapshot isolation promises, shows the same total each time, and no balance
-//! below zero (Jepsen's `bank`). Which total is right is not in a history: it is the one that most reads have, and no less than
-//! what was transferred at once.
+//! Under snapshot isolation, every read sees the same total and no negative balance (Jepsen's `bank` workload). A
+//! history does not record the correct total, so the checker assumes the most common one, which must be at least the
+//! largest transfer.
 
-use super::events::{NamedModel, Object};
+use super::named_model::{KeyEvents, NamedModel};
 use super::timeline::Timeline;
-use crate::history::columns::Ending;
+use crate::history::columns::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Accounts between which money is moved. None is ever overdrawn, and a read sees all of them at one moment.
+/// A model of accounts with atomic transfers. No account can be overdrawn, and a read returns a consistent snapshot of
+/// all balances.
 #[derive(Debug, Clone, Copy)]
 pub struct Bank {
-    /// How many accounts there are, at least 2.
+    /// The number of accounts. Must be at least 2.
     pub accounts: usize,
-    /// What each holds at first. The service must begin with it.
-    pub opening: u64,
+    /// The initial balance of each account. The service must start with the same balances.
+    pub initial_balance: u64,
 }
 
-/// Five accounts with 100 each.
+/// Five accounts with a balance of 100 each.
 impl Default for Bank {
     fn default() -> Bank {
-        Bank { accounts: 5, opening: 100 }
+        Bank { accounts: 5, initial_balance: 100 }
     }
 }
 
-/// What a [`Bank`] is asked.
+/// A request to a [`Bank`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BankOp {
-    /// Move money between two accounts, which are counted from 0.
+    /// Transfers money between two accounts, which are numbered from 0.
     Transfer {
-        /// The account that pays.
+        /// The account to debit.
         from: usize,
-        /// The account that is paid.
+        /// The account to credit.
         to: usize,
-        /// How much.
+        /// The amount to transfer.
         amount: u64,
     },
-    /// Tell the balances of all accounts.
+    /// Reads the balances of all accounts.
     Read,
 }
 
-/// What a [`Bank`] answers.
+/// A response from a [`Bank`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BankAnswer {
-    /// The money was moved.
+pub enum BankResponse {
+    /// The transfer succeeded.
     Transferred,
-    /// There was too little in the account, so nothing was moved.
-    TooLittle,
+    /// The transfer was rejected because the source account's balance was too low.
+    InsufficientFunds,
     /// The balances of all accounts, in order.
     Balances(Vec<u64>),
 }
@@ -59,36 +60,36 @@ pub enum BankAnswer {
 impl Model for Bank {
     type State = Vec<u64>;
     type Op = BankOp;
-    type Ret = BankAnswer;
+    type Ret = BankResponse;
 
     fn initial(&self) -> Vec<u64> {
-        vec![self.opening; self.accounts]
+        vec![self.initial_balance; self.accounts]
     }
 
-    fn step(&self, balances: &Vec<u64>, op: &BankOp, ret: Option<&BankAnswer>) -> Option<Vec<u64>> {
+    fn step(&self, balances: &Vec<u64>, op: &BankOp, ret: Option<&BankResponse>) -> Option<Vec<u64>> {
         let mut after = balances.clone();
-        let answer = match *op {
-            BankOp::Transfer { from, amount, .. } if balances[from] < amount => BankAnswer::TooLittle,
+        let response = match *op {
+            BankOp::Transfer { from, amount, .. } if balances[from] < amount => BankResponse::InsufficientFunds,
             BankOp::Transfer { from, to, amount } => {
                 after[from] -= amount;
                 after[to] += amount;
-                BankAnswer::Transferred
+                BankResponse::Transferred
             }
-            BankOp::Read => BankAnswer::Balances(balances.clone()),
+            BankOp::Read => BankResponse::Balances(balances.clone()),
         };
-        ret.is_none_or(|ret| *ret == answer).then_some(after)
+        ret.is_none_or(|ret| *ret == response).then_some(after)
     }
 
     fn is_read(&self, op: &BankOp) -> bool {
         matches!(op, BankOp::Read)
     }
 
-    /// Only refutes: equal totals do not show that there is an order.
-    fn fast_check(&self, history: &[Invocation<&BankOp, &BankAnswer>], _: Budget) -> Option<Finding> {
+    /// Detects only violations, because equal totals do not imply linearizability.
+    fn fast_check(&self, history: &[Invocation<&BankOp, &BankResponse>], _: SearchBudget) -> Option<ModelVerdict> {
         let mut reads = Vec::new();
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
-                (BankOp::Read, Some(BankAnswer::Balances(balances))) => {
+                (BankOp::Read, Some(BankResponse::Balances(balances))) => {
                     let total = balances.iter().copied().map(i128::from).sum();
                     reads.push(Read { at, total, has_accounts: !balances.is_empty() });
                 }
@@ -96,49 +97,56 @@ impl Model for Bank {
                 _ => {}
             }
         }
-        Some(Finding::Broken(vec![total_changed(&Timeline::new(history), &reads)?]))
+        Some(ModelVerdict::Invalid(vec![total_changed(&Timeline::new(history), &reads)?]))
     }
 }
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "bank",
-    object: "a bank, by its totals",
-    promise: "snapshot-isolated",
+    slot: "a bank (checked by totals)",
+    consistency: "snapshot-isolated",
     operations: &["transfer", "read"],
-    is_sure: |operations: &[RawOperation]| {
-        let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
+    is_unambiguous: |operations: &[RawOperation]| {
+        let mut reads =
+            operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
         let is_balance = |(_, balance): &(Edn, Edn)| matches!(balance, Edn::Integer(_));
-        let is_bank = |read: &RawOperation| matches!(&read.told, Edn::Map(accounts) if accounts.iter().all(is_balance));
+        let is_bank =
+            |read: &RawOperation| matches!(&read.result, Edn::Map(accounts) if accounts.iter().all(is_balance));
         operations.iter().any(|operation| &*operation.f == "transfer")
             || reads.clone().next().is_some() && reads.all(is_bank)
     },
-    judge,
+    check_events,
 };
 
-/// A bank that allows more.
+/// The weaker model that allows negative balances.
 const OVERDRAFT: &str = "a bank whose accounts may be overdrawn";
 
-/// A read that was answered.
+/// An acknowledged read.
 struct Read {
     at: usize,
     total: i128,
-    /// Whether it had any account.
+    /// Whether the read returned at least one account.
     has_accounts: bool,
 }
 
-fn judge(object: &Object, _: Budget) -> Result<Finding, FormatError> {
-    let (mut reads, mut wrong) = (Vec::new(), Vec::new());
-    for (at, operation) in object.operations.iter().enumerate() {
-        if &*operation.f != "read" || operation.ending != Ending::Ok {
+fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    let (mut reads, mut anomalies) = (Vec::new(), Vec::new());
+    for (at, operation) in events.operations.iter().enumerate() {
+        if &*operation.f != "read" || operation.completion != CompletionType::Ok {
             continue;
         }
-        let accounts: Vec<(String, &Edn)> = match &operation.told {
-            Edn::Map(accounts) => accounts.iter().map(|(account, balance)| (account.spelt(), balance)).collect(),
+        let accounts: Vec<(String, &Edn)> = match &operation.result {
+            Edn::Map(accounts) => {
+                accounts.iter().map(|(account, balance)| (account.to_edn_string(), balance)).collect()
+            }
             Edn::Vector(balances) => {
                 balances.iter().enumerate().map(|(account, balance)| (account.to_string(), balance)).collect()
             }
             other => {
-                return object.refuse(at, format!("a read of a bank answers a map of balances, not {}", other.spelt()));
+                return events.reject(
+                    at,
+                    format!("expected a bank read to return a map of balances, found {}", other.to_edn_string()),
+                );
             }
         };
         let mut total = 0;
@@ -147,67 +155,75 @@ fn judge(object: &Object, _: Budget) -> Result<Finding, FormatError> {
                 Edn::Integer(balance) => {
                     total += i128::from(*balance);
                     if *balance < 0 {
-                        wrong.push((
+                        anomalies.push((
                             at,
-                            format!("{} read {balance} in account {account}: it was overdrawn", object.who(at)),
+                            format!("{} read {balance} in account {account}: it was overdrawn", events.describe(at)),
                             true,
                         ));
                     }
                 }
                 Edn::Nil => {
-                    wrong.push((at, format!("{} read no balance of account {account}", object.who(at)), false));
+                    anomalies.push((
+                        at,
+                        format!("{} read no balance for account {account}", events.describe(at)),
+                        false,
+                    ));
                 }
-                other => return object.refuse(at, format!("a balance is a whole number, not {}", other.spelt())),
+                other => {
+                    return events.reject(at, format!("expected an integer balance, found {}", other.to_edn_string()));
+                }
             }
         }
         reads.push(Read { at, total, has_accounts: !accounts.is_empty() });
     }
     if reads.is_empty() {
-        return Ok(Finding::Undecided("the balances were never read".to_owned()));
+        return Ok(ModelVerdict::Inconclusive("the balances were never read".to_owned()));
     }
-    let evidence = |(at, sentence, may_be)| {
-        let explained_by = if may_be { Some(OVERDRAFT.to_owned()) } else { None };
-        Evidence { sentence, operations: vec![at], explained_by }
+    let evidence = |(at, message, is_overdraft)| {
+        let explained_by = if is_overdraft { Some(OVERDRAFT.to_owned()) } else { None };
+        ViolationEvidence { message, operations: vec![at], explained_by }
     };
-    let wrong = wrong.into_iter().next().map(evidence);
-    let evidence = total_changed(object, &reads).or_else(|| too_little(object, &reads)).into_iter().chain(wrong);
-    let evidence: Vec<Evidence> = evidence.collect();
-    Ok(if evidence.is_empty() { Finding::Holds } else { Finding::Broken(evidence) })
+    let anomalies = anomalies.into_iter().next().map(evidence);
+    let evidence =
+        total_changed(events, &reads).or_else(|| total_below_transfer(events, &reads)).into_iter().chain(anomalies);
+    let evidence: Vec<ViolationEvidence> = evidence.collect();
+    Ok(if evidence.is_empty() { ModelVerdict::Valid } else { ModelVerdict::Invalid(evidence) })
 }
 
-/// A read of less than what was moved in one transfer: that was in some account all the while.
-fn too_little(object: &Object, reads: &[Read]) -> Option<Evidence> {
+/// Finds a read whose total is less than the amount of a single transfer. The accounts must always have held at least
+/// that amount.
+fn total_below_transfer(events: &KeyEvents, reads: &[Read]) -> Option<ViolationEvidence> {
     let moved =
-        object.operations.iter().enumerate().filter_map(|(at, operation)| match operation.asked.get("amount") {
-            Some(Edn::Integer(amount)) if &*operation.f == "transfer" && operation.ending == Ending::Ok => {
+        events.operations.iter().enumerate().filter_map(|(at, operation)| match operation.argument.get("amount") {
+            Some(Edn::Integer(amount)) if &*operation.f == "transfer" && operation.completion == CompletionType::Ok => {
                 Some((i128::from(*amount), at))
             }
             _ => None,
         });
     let (amount, transfer) = moved.max()?;
     let read = reads.iter().find(|read| read.total < amount)?;
-    let sentence = format!(
-        "{} read {} in all accounts together, but {} had transferred {amount}",
-        object.who(read.at),
+    let message = format!(
+        "{} read a total balance of {}, but {} had transferred {amount}",
+        events.describe(read.at),
         read.total,
-        object.who(transfer)
+        events.describe(transfer)
     );
     let explained_by = read.has_accounts.then(|| OVERDRAFT.to_owned());
-    Some(Evidence { sentence, operations: vec![transfer, read.at], explained_by })
+    Some(ViolationEvidence { message, operations: vec![transfer, read.at], explained_by })
 }
 
-fn total_changed(timeline: &Timeline, reads: &[Read]) -> Option<Evidence> {
-    let mut times: BTreeMap<i128, usize> = BTreeMap::new();
-    reads.iter().for_each(|read| *times.entry(read.total).or_default() += 1);
-    let most = times.values().copied().max()?;
-    let usual = reads.iter().find(|read| times[&read.total] == most)?;
+fn total_changed(timeline: &Timeline, reads: &[Read]) -> Option<ViolationEvidence> {
+    let mut counts: BTreeMap<i128, usize> = BTreeMap::new();
+    reads.iter().for_each(|read| *counts.entry(read.total).or_default() += 1);
+    let max = counts.values().copied().max()?;
+    let usual = reads.iter().find(|read| counts[&read.total] == max)?;
     let other = reads.iter().find(|read| read.total != usual.total)?;
-    let sentence = format!(
-        "{} read {} in all accounts together, and {} read {}: no transfer changes the total",
-        timeline.who(other.at),
+    let message = format!(
+        "{} read a total balance of {}, but {} read {}; transfers must not change the total",
+        timeline.describe(other.at),
         other.total,
-        timeline.who(usual.at),
+        timeline.describe(usual.at),
         usual.total
     );
-    Some(Evidence::new(sentence, &[usual.at, other.at]))
+    Some(ViolationEvidence::new(message, &[usual.at, other.at]))
 }

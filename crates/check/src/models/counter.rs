@@ -1,38 +1,41 @@
-//! A counter: numbers are added to it, and a read answers their sum. It begins at 0.
+//! The counter model: a number that starts at 0, with adds and reads.
 //!
-//! A read lies between what had been added for certain before it began and what may have been added by its end; that is all
-//! that Jepsen's `counter` asks. Where every add adds one, the rest is a matter of intervals: the `n`-th add takes effect after
-//! all reads of less than `n` began and before any read of `n` or more ended. These windows never turn back, so each add fits a
-//! run of them, and giving each window to the add whose run ends first finds an order if there is one, in O(n log n) (Glover,
-//! "Maximum matching in a convex bipartite graph", Naval Research Logistics 14(3), 1967). Other sums are left to the search,
-//! because which numbers make a sum is NP-complete.
+//! A read must lie between the sum of the adds acknowledged before its invocation and the sum of those invoked before
+//! its completion. Jepsen's `counter` checker tests only this.
 //!
-//! An add may answer the sum, after it or before it. Somebody read that while the add was under way, so it is a read as well,
-//! and a contradiction among such reads is one of the counter. If there is none, the search decides.
+//! If every add is an increment by one, linearizability reduces to interval matching. The `n`th add takes effect after
+//! all reads of less than `n` were invoked, and before any read of `n` or more completed. These windows are monotonic,
+//! so each add fits a contiguous range of them. Assigning each window to the add whose range ends first finds a
+//! linearization, if one exists, in O(n log n) time (Glover, "Maximum matching in a convex bipartite graph", Naval
+//! Research Logistics 14(3), 1967). Other amounts are left to the search, because subset sum is NP-complete.
+//!
+//! An add may return the total before or after it. The counter held that total while the add was in flight, so the add
+//! also counts as a read, and a contradiction among such reads is a violation. If there is none, the search decides.
 
-use super::events::{NamedModel, Object};
-use super::order::{self, Call};
+use super::named_model::{KeyEvents, NamedModel};
+use super::search::{self, IndexedCall};
 use super::timeline::Timeline;
-use crate::history::columns::Ending;
+use crate::history::columns::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use crate::sort::ColdSort;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-/// A number that begins at 0 and to which is added. An answer is the total after the operation; `None` if the service does not
-/// tell it when something is added.
+/// A model of a counter that starts at 0 and only increases.
+///
+/// A response is the total after the operation, or `None` for an add if the service does not report it.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counter;
 
-/// What a [`Counter`] is asked.
+/// A request to a [`Counter`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CounterOp {
-    /// Add this much.
+    /// Adds the given amount.
     Add(u64),
-    /// Tell the total.
+    /// Reads the total.
     Read,
 }
 
@@ -50,48 +53,52 @@ impl Model for Counter {
             CounterOp::Add(amount) => total + amount,
             CounterOp::Read => *total,
         };
-        let is_silent = matches!(op, CounterOp::Add(_)) && ret == Some(&None);
-        (is_silent || ret.is_none_or(|told| *told == Some(after))).then_some(after)
+        let has_no_total = matches!(op, CounterOp::Add(_)) && ret == Some(&None);
+        (has_no_total || ret.is_none_or(|result| *result == Some(after))).then_some(after)
     }
 
-    fn is_too_late(&self, total: &u64, op: &CounterOp, ret: &Option<u64>) -> bool {
+    fn is_permanently_illegal(&self, total: &u64, op: &CounterOp, ret: &Option<u64>) -> bool {
         let added = if let CounterOp::Add(amount) = op { *amount } else { 0 };
-        ret.is_some_and(|told| told < total + added)
+        ret.is_some_and(|result| result < total + added)
     }
 
     fn is_read(&self, op: &CounterOp) -> bool {
         matches!(op, CounterOp::Read)
     }
 
-    fn fast_check(&self, history: &[Invocation<&CounterOp, &Option<u64>>], budget: Budget) -> Option<Finding> {
+    fn fast_check(
+        &self,
+        history: &[Invocation<&CounterOp, &Option<u64>>],
+        budget: SearchBudget,
+    ) -> Option<ModelVerdict> {
         let signed = |call: &Invocation<&CounterOp, &Option<u64>>| match (*call.op, call.ret) {
             (CounterOp::Add(amount), None | Some(None)) => {
-                Some(call.with(PnCounterOp::Add(amount.try_into().ok()?), call.ret.map(|_| None)))
+                Some(call.with_call(PnCounterOp::Add(amount.try_into().ok()?), call.ret.map(|_| None)))
             }
             (CounterOp::Read, Some(Some(total))) => {
-                Some(call.with(PnCounterOp::Read, Some(Some((*total).try_into().ok()?))))
+                Some(call.with_call(PnCounterOp::Read, Some(Some((*total).try_into().ok()?))))
             }
-            (CounterOp::Read, None) => Some(call.with(PnCounterOp::Read, None)),
-            // An add that returns the total fixes its own place, which makes the search fast.
+            (CounterOp::Read, None) => Some(call.with_call(PnCounterOp::Read, None)),
+            // An add that returns the total fixes its own position, so the search is fast.
             _ => None,
         };
         let history: Vec<_> = history.iter().map(signed).collect::<Option<_>>()?;
         let timeline = Timeline::new(&history);
-        let counter = Observed::typed(&timeline, &history);
+        let counter = CounterHistory::from_typed(&timeline, &history);
         (!counter.reads.is_empty() && !counter.overflows()).then(|| counter.decide(budget))
     }
 }
 
-/// A [`Counter`] that can also be decremented. It is checked by search, or for eventual consistency.
+/// A model of a counter that can also be decremented. It is checked by search, or for eventual consistency.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PnCounter;
 
 /// A request to a [`PnCounter`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PnCounterOp {
-    /// Add this much, which may be negative.
+    /// Adds the given amount, which may be negative.
     Add(i64),
-    /// Return the total.
+    /// Reads the total.
     Read,
 }
 
@@ -107,8 +114,10 @@ impl Model for PnCounter {
     fn step(&self, total: &i64, op: &PnCounterOp, ret: Option<&Option<i64>>) -> Option<i64> {
         match (op, ret) {
             (PnCounterOp::Add(delta), None | Some(None)) => total.checked_add(*delta),
-            (PnCounterOp::Add(delta), Some(told)) => told.filter(|told| total.checked_add(*delta) == Some(*told)),
-            (PnCounterOp::Read, _) => ret.is_none_or(|told| *told == Some(*total)).then_some(*total),
+            (PnCounterOp::Add(delta), Some(result)) => {
+                result.filter(|result| total.checked_add(*delta) == Some(*result))
+            }
+            (PnCounterOp::Read, _) => ret.is_none_or(|result| *result == Some(*total)).then_some(*total),
         }
     }
 
@@ -118,24 +127,32 @@ impl Model for PnCounter {
 }
 
 impl PnCounter {
-    /// Checks eventual consistency, as Maelstrom's `pn-counter` does: a read lies within what the adds that had begun can sum
-    /// to, and a final read is the sum of all acknowledged adds and some of unknown outcome. Returns the first violation of each
-    /// of the two rules. Time and memory grow with the number of different sums that the adds of unknown outcome can make.
+    /// Checks eventual consistency, like Maelstrom's `pn-counter` workload.
     ///
-    /// `final_reads` is as in [`Set::check_eventual`](super::Set::check_eventual).
+    /// Every read must lie within the range that the adds invoked so far can sum to. Every final read must equal the
+    /// sum of all acknowledged adds and some subset of the indeterminate ones. Returns the first violation of each
+    /// rule. Time and memory grow with the number of distinct sums of indeterminate adds.
+    ///
+    /// See [`Set::check_eventual`](super::Set::check_eventual) for `final_reads`.
+    ///
+    /// # Panics
+    /// Panics if an index in `final_reads` is out of bounds.
     pub fn check_eventual(
         &self,
         history: &[Invocation<PnCounterOp, Option<i64>>],
         final_reads: &[(usize, String)],
-    ) -> Vec<Evidence> {
+    ) -> Vec<ViolationEvidence> {
         let timeline = Timeline::new(history);
-        let counter = Observed::typed(&timeline, history);
-        let invented = counter.bounds(true).find(|((_, sum), least, most)| sum < least || sum > most);
-        let invented = invented.map(|((at, sum), least, most)| {
-            let bound = if sum > most { format!("at most {most}") } else { format!("at least {least}") };
-            Evidence::new(format!("{} read {sum}, and {bound} had been added", timeline.answered(at)), &[at])
+        let counter = CounterHistory::from_typed(&timeline, history);
+        let invented = counter.bounds(true).find(|((_, sum), min, max)| sum < min || sum > max);
+        let invented = invented.map(|((at, sum), min, max)| {
+            let bound = if sum > max { format!("at most {max}") } else { format!("at least {min}") };
+            ViolationEvidence::new(
+                format!("{} read {sum}, but {bound} had been added", timeline.describe_response(at)),
+                &[at],
+            )
         });
-        let (acknowledged, unknown): (Vec<Number>, Vec<Number>) =
+        let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
             counter.adds.iter().partition(|(at, _)| timeline.is_ok(*at));
         let known = acknowledged.iter().fold(0i64, |sum, (_, delta)| sum.saturating_add(*delta));
         let mut sums = BTreeSet::from([known]);
@@ -144,12 +161,12 @@ impl PnCounter {
         }
         let lost = final_reads.iter().find_map(|(at, replica)| {
             let sum = history[*at].ret.flatten().filter(|sum| !sums.contains(sum))?;
-            let sentence = format!(
-                "{} read {sum} at {replica} in the end, and {known} had been acknowledged as added{}",
-                timeline.answered(*at),
-                if sums.len() > 1 { ", which what is of unknown outcome does not explain" } else { "" }
+            let message = format!(
+                "{} read {sum} in the final read at {replica}, but the acknowledged adds sum to {known}{}",
+                timeline.describe_response(*at),
+                if sums.len() > 1 { ", and indeterminate adds do not explain the difference" } else { "" }
             );
-            Some(Evidence::new(sentence, &[*at]))
+            Some(ViolationEvidence::new(message, &[*at]))
         });
         invented.into_iter().chain(lost).collect()
     }
@@ -157,95 +174,100 @@ impl PnCounter {
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "counter",
-    object: "a counter",
-    promise: "linearizable",
+    slot: "a counter",
+    consistency: "linearizable",
     operations: &["add", "read"],
-    is_sure: |operations: &[RawOperation]| {
-        let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
+    is_unambiguous: |operations: &[RawOperation]| {
+        let mut reads =
+            operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
         let is_number = |add: &RawOperation| {
-            let is_told = matches!(add.told, Edn::Nil | Edn::Flag(true) | Edn::Integer(_));
-            matches!(add.given(), Edn::Integer(_)) && (is_told || add.ending != Ending::Ok)
+            let has_plain_result = matches!(add.result, Edn::Nil | Edn::Bool(true) | Edn::Integer(_));
+            matches!(add.update_value(), Edn::Integer(_)) && (has_plain_result || add.completion != CompletionType::Ok)
         };
         let mut adds = operations.iter().filter(|operation| &*operation.f == "add").peekable();
         adds.peek().is_some()
             && adds.any(is_number)
             && reads.clone().next().is_some()
-            && reads.all(|read| matches!(read.told, Edn::Integer(_)))
+            && reads.all(|read| matches!(read.result, Edn::Integer(_)))
     },
-    judge,
+    check_events,
 };
 
-/// An operation's place with what it added, or with the sum that it read.
-type Number = (usize, i64);
+/// An operation's index, with the amount that it added or the total that it read.
+type IndexedAmount = (usize, i64);
 
 #[derive(Clone)]
-struct Observed<'a> {
+struct CounterHistory<'a> {
     timeline: &'a Timeline<'a>,
-    adds: Vec<Number>,
-    /// Also adds that answered a sum.
-    reads: Vec<Number>,
-    /// The places of those adds, ascending.
-    telling: Vec<usize>,
+    adds: Vec<IndexedAmount>,
+    /// The reads, including adds that returned a total.
+    reads: Vec<IndexedAmount>,
+    /// The indices of the adds that returned a total, in ascending order.
+    adds_with_total: Vec<usize>,
 }
 
-fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    let counter = Observed::read(object)?;
+fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    let counter = CounterHistory::from_events(events)?;
     if counter.reads.is_empty() {
-        return Ok(Finding::Undecided("the counter was never read".to_owned()));
+        return Ok(ModelVerdict::Inconclusive("the counter was never read".to_owned()));
     }
-    let mut finding = counter.decide(budget);
-    if let Finding::Broken(evidence) = &mut finding
-        && let Some(first) = counter.began_at(budget)
+    let mut verdict = counter.decide(budget);
+    if let ModelVerdict::Invalid(evidence) = &mut verdict
+        && let Some(first) = counter.infer_initial_value(budget)
     {
-        let holds = format!("a counter that began at {first} (to say so, begin the history with an add of {first})");
-        evidence.iter_mut().for_each(|shown| shown.explained_by = Some(holds.clone()));
+        let weaker_model =
+            format!("a counter that started at {first} (to declare this, start the history with an add of {first})");
+        evidence.iter_mut().for_each(|item| item.explained_by = Some(weaker_model.clone()));
     }
-    if matches!(finding, Finding::Broken(_))
-        && object.history.tells_sums
-        && counter.without_sums(object).is_some_and(|counter| counter.decide(budget) == Finding::Holds)
+    if matches!(verdict, ModelVerdict::Invalid(_))
+        && events.history.returns_totals
+        && counter.without_totals(events).is_some_and(|counter| counter.decide(budget) == ModelVerdict::Valid)
     {
-        return Ok(Finding::Undecided("an inc was answered 1, which may be what it added, or the sum".to_owned()));
+        return Ok(ModelVerdict::Inconclusive(
+            "an inc returned 1, which could be either the amount added or the total".to_owned(),
+        ));
     }
-    let is_chosen = |add: &RawOperation| &*add.f == "add" && add.asked == Edn::Nil && add.ending == Ending::Ok;
-    Ok(match (finding, object.operations.iter().position(|add| is_chosen(add))) {
-        (Finding::Broken(_), Some(at)) => {
-            let who = object.who(at);
-            Finding::Undecided(format!(
-                "{who} was not given a number, and may have been answered what it added, or the sum"
+    let is_chosen =
+        |add: &RawOperation| &*add.f == "add" && add.argument == Edn::Nil && add.completion == CompletionType::Ok;
+    Ok(match (verdict, events.operations.iter().position(|add| is_chosen(add))) {
+        (ModelVerdict::Invalid(_), Some(at)) => {
+            let client = events.describe(at);
+            ModelVerdict::Inconclusive(format!(
+                "{client} invoked an add without an amount, so its result could be either the amount added or the total"
             ))
         }
-        (finding, _) => finding,
+        (verdict, _) => verdict,
     })
 }
 
-/// How many operations that follow each other in time had begun or ended, and what they add up to.
-struct Sums(Vec<(u64, i64)>);
+/// Prefix sums of amounts, ordered by time.
+struct PrefixSums(Vec<(u64, i64)>);
 
-impl Sums {
-    fn of(mut numbers: Vec<(u64, i64)>) -> Sums {
+impl PrefixSums {
+    fn new(mut numbers: Vec<(u64, i64)>) -> PrefixSums {
         numbers.cold_sort();
         let mut sum = 0i64;
         numbers.iter_mut().for_each(|(_, number)| {
             sum = sum.saturating_add(*number);
             *number = sum;
         });
-        Sums(numbers)
+        PrefixSums(numbers)
     }
 
-    /// The sum of all before an instant.
+    /// Returns the sum of all amounts before `instant`.
     fn before(&self, instant: u64) -> i64 {
         self.0.partition_point(|(at, _)| *at < instant).checked_sub(1).map_or(0, |last| self.0[last].1)
     }
 }
 
-impl<'a> Observed<'a> {
-    fn new(timeline: &'a Timeline<'a>) -> Observed<'a> {
-        Observed { timeline, adds: Vec::new(), reads: Vec::new(), telling: Vec::new() }
+impl<'a> CounterHistory<'a> {
+    fn new(timeline: &'a Timeline<'a>) -> CounterHistory<'a> {
+        CounterHistory { timeline, adds: Vec::new(), reads: Vec::new(), adds_with_total: Vec::new() }
     }
 
-    /// The adds and the acknowledged reads of a typed history. Sums that adds return are ignored.
-    fn typed(timeline: &'a Timeline<'a>, history: &[Invocation<PnCounterOp, Option<i64>>]) -> Observed<'a> {
-        let mut counter = Observed::new(timeline);
+    /// Collects the adds and acknowledged reads of a typed history. Totals returned by adds are ignored.
+    fn from_typed(timeline: &'a Timeline<'a>, history: &[Invocation<PnCounterOp, Option<i64>>]) -> CounterHistory<'a> {
+        let mut counter = CounterHistory::new(timeline);
         for (at, call) in history.iter().enumerate() {
             match call.op {
                 PnCounterOp::Add(0) => {}
@@ -256,42 +278,43 @@ impl<'a> Observed<'a> {
         counter
     }
 
-    fn read(object: &'a Object<'a>) -> Result<Observed<'a>, FormatError> {
-        // Some repeat what was added, and then all do.
+    fn from_events(events: &'a KeyEvents<'a>) -> Result<CounterHistory<'a>, FormatError> {
+        // Some services echo the amount. If any result differs from its amount, all results are totals.
         let is_sum = |add: &&&RawOperation| {
-            let is_number = matches!((&add.asked, &add.told), (Edn::Integer(_), Edn::Integer(_)));
-            &*add.f == "add" && add.ending == Ending::Ok && is_number && add.told != add.asked
+            let is_number = matches!((&add.argument, &add.result), (Edn::Integer(_), Edn::Integer(_)));
+            &*add.f == "add" && add.completion == CompletionType::Ok && is_number && add.result != add.argument
         };
-        let tells = object.history.tells_sums || object.operations.iter().any(|add| is_sum(&add));
-        let mut counter = Observed::new(object);
-        for (at, operation) in object.operations.iter().enumerate() {
-            if let ("add", Ending::Ok, Edn::Integer(sum)) = (&*operation.f, operation.ending, &operation.told)
-                && tells
+        let returns_totals = events.history.returns_totals || events.operations.iter().any(|add| is_sum(&add));
+        let mut counter = CounterHistory::new(events);
+        for (at, operation) in events.operations.iter().enumerate() {
+            if let ("add", CompletionType::Ok, Edn::Integer(sum)) =
+                (&*operation.f, operation.completion, &operation.result)
+                && returns_totals
             {
                 counter.reads.push((at, *sum));
-                counter.telling.push(at);
+                counter.adds_with_total.push(at);
             }
-            match (&*operation.f, operation.ending, operation.given(), &operation.told) {
-                ("add", Ending::Fail, ..) | ("read", Ending::Fail | Ending::Info, ..) => {}
+            match (&*operation.f, operation.completion, operation.update_value(), &operation.result) {
+                ("add", CompletionType::Fail, ..) | ("read", CompletionType::Fail | CompletionType::Info, ..) => {}
                 ("add", _, Edn::Integer(0), _) => {}
                 ("add", _, Edn::Integer(delta), _) => counter.adds.push((at, *delta)),
                 ("add", _, other, _) => {
-                    return object
-                        .refuse(at, format!("what is added to a counter is a whole number, not {}", other.spelt()));
+                    return events
+                        .reject(at, format!("expected an integer amount to add, found {}", other.to_edn_string()));
                 }
                 (_, _, _, Edn::Integer(sum)) => counter.reads.push((at, *sum)),
-                // It is not there before the first add.
+                // The counter may be absent before the first add.
                 (_, _, _, Edn::Nil) => counter.reads.push((at, 0)),
                 (_, _, _, other) => {
-                    return object
-                        .refuse(at, format!("a read of a counter answers a whole number, not {}", other.spelt()));
+                    return events.reject(
+                        at,
+                        format!("expected a counter read to return an integer, found {}", other.to_edn_string()),
+                    );
                 }
             }
         }
         match counter.adds.first() {
-            Some((at, _)) if counter.overflows() => {
-                object.refuse(*at, "what is added to this counter makes more than 2^63")
-            }
+            Some((at, _)) if counter.overflows() => events.reject(*at, "the amounts added to this counter exceed 2^63"),
             _ => Ok(counter),
         }
     }
@@ -300,169 +323,183 @@ impl<'a> Observed<'a> {
         self.adds.iter().try_fold(0i64, |sum, (_, delta)| sum.checked_add(delta.checked_abs()?)).is_none()
     }
 
-    fn is_telling(&self, at: usize) -> bool {
-        self.telling.binary_search(&at).is_ok()
+    fn returned_total(&self, at: usize) -> bool {
+        self.adds_with_total.binary_search(&at).is_ok()
     }
 
-    /// The same, if the answers to all adds may only repeat what they added.
-    fn without_sums(&self, object: &Object) -> Option<Observed<'a>> {
-        let (told, reads): (Vec<Number>, Vec<Number>) = self.reads.iter().partition(|(at, _)| self.is_telling(*at));
-        let are_repeated = told.iter().all(|(at, sum)| object.operations[*at].asked == Edn::Integer(*sum));
-        are_repeated.then(|| Observed { reads, telling: Vec::new(), ..self.clone() })
+    /// Reinterprets the results of adds as echoes of their amounts, if that is consistent with all of them.
+    fn without_totals(&self, events: &KeyEvents) -> Option<CounterHistory<'a>> {
+        let (result, reads): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
+            self.reads.iter().partition(|(at, _)| self.returned_total(*at));
+        let are_repeated = result.iter().all(|(at, sum)| events.operations[*at].argument == Edn::Integer(*sum));
+        are_repeated.then(|| CounterHistory { reads, adds_with_total: Vec::new(), ..self.clone() })
     }
 
-    /// What the counter had before anybody added to it, if that would explain everything.
-    fn began_at(&self, budget: Budget) -> Option<i64> {
+    /// Returns a non-default initial value that would make the history linearizable, if there is one.
+    fn infer_initial_value(&self, budget: SearchBudget) -> Option<i64> {
         let (at, first) = *self.reads.iter().min_by_key(|(at, _)| self.timeline.end(*at))?;
-        // Only who read before all adds has seen it.
-        if self.adds.iter().any(|add| self.timeline.begin(add.0) < self.timeline.end(at)) {
+        // Only a read that precedes all adds observes the initial value.
+        if self.adds.iter().any(|add| self.timeline.start(add.0) < self.timeline.end(at)) {
             return None;
         }
-        let since = |(at, sum): &Number| Some((*at, sum.checked_sub(first)?));
+        let since = |(at, sum): &IndexedAmount| Some((*at, sum.checked_sub(first)?));
         let reads = self.reads.iter().map(since).collect::<Option<_>>()?;
-        let counter = Observed { reads, ..self.clone() };
-        (counter.decide(budget) == Finding::Holds).then_some(first)
+        let counter = CounterHistory { reads, ..self.clone() };
+        (counter.decide(budget) == ModelVerdict::Valid).then_some(first)
     }
 
-    fn decide(&self, budget: Budget) -> Finding {
+    fn decide(&self, budget: SearchBudget) -> ModelVerdict {
         if let Some(evidence) = self.out_of_bounds() {
-            return Finding::Broken(vec![Evidence { explained_by: self.at_last(), ..evidence }]);
+            return ModelVerdict::Invalid(vec![ViolationEvidence { explained_by: self.weaker_model(), ..evidence }]);
         }
         let are_ones = self.adds.iter().all(|add| add.1 == 1);
-        let disorder = if are_ones { self.disorder() } else { None };
-        let mut finding = match disorder {
-            Some(evidence) => Finding::Broken(vec![evidence]),
-            None if are_ones && self.telling.is_empty() => Finding::Holds,
+        let violation = if are_ones { self.order_violation() } else { None };
+        let mut verdict = match violation {
+            Some(evidence) => ModelVerdict::Invalid(vec![evidence]),
+            None if are_ones && self.adds_with_total.is_empty() => ModelVerdict::Valid,
             None => self.search(budget),
         };
-        if let Finding::Broken(evidence) = &mut finding {
-            let holds = "a counter of which each read alone is between what was added and what may have been (Jepsen's counter)";
-            evidence.iter_mut().for_each(|shown| shown.explained_by = Some(holds.to_owned()));
+        if let ModelVerdict::Invalid(evidence) = &mut verdict {
+            let weaker_model = "a counter whose reads only have to lie between the acknowledged and the attempted adds (Jepsen's \
+             counter)";
+            evidence.iter_mut().for_each(|item| item.explained_by = Some(weaker_model.to_owned()));
         }
-        finding
+        verdict
     }
 
-    /// By each read the least and the most that it may have shown: what was there for certain, and what may have been. `are_late`
-    /// allows for adds that are shown late, or never.
-    fn bounds(&self, are_late: bool) -> impl Iterator<Item = (Number, i64, i64)> {
+    /// Returns each read with the minimum and maximum total that it may return. If `allow_late` is set, adds may become
+    /// visible late or never.
+    fn bounds(&self, allow_late: bool) -> impl Iterator<Item = (IndexedAmount, i64, i64)> {
         let timeline = self.timeline;
         let numbers = |is_wanted: fn(i64) -> bool, instant: &dyn Fn(usize) -> u64| {
-            Sums::of(
+            PrefixSums::new(
                 self.adds.iter().filter(|add| is_wanted(add.1)).map(|(at, delta)| (instant(*at), *delta)).collect(),
             )
         };
-        let begin = |at| timeline.begin(at);
-        let end = |at| if are_late { u64::MAX } else { timeline.end(at) };
-        let (up_begun, up_ended) = (numbers(|delta| delta > 0, &begin), numbers(|delta| delta > 0, &end));
-        let (down_begun, down_ended) = (numbers(|delta| delta < 0, &begin), numbers(|delta| delta < 0, &end));
+        let start = |at| timeline.start(at);
+        let end = |at| if allow_late { u64::MAX } else { timeline.end(at) };
+        let (up_invoked, up_completed) = (numbers(|delta| delta > 0, &start), numbers(|delta| delta > 0, &end));
+        let (down_invoked, down_completed) = (numbers(|delta| delta < 0, &start), numbers(|delta| delta < 0, &end));
         self.reads.iter().map(move |&(at, sum)| {
-            let least = up_ended.before(timeline.begin(at)).saturating_add(down_begun.before(timeline.end(at)));
-            let most = up_begun.before(timeline.end(at)).saturating_add(down_ended.before(timeline.begin(at)));
-            ((at, sum), least, most)
+            let min = up_completed.before(timeline.start(at)).saturating_add(down_invoked.before(timeline.end(at)));
+            let max = up_invoked.before(timeline.end(at)).saturating_add(down_completed.before(timeline.start(at)));
+            ((at, sum), min, max)
         })
     }
 
-    /// The first read that is less than what was there for certain, or more than what may have been.
-    fn out_of_bounds(&self) -> Option<Evidence> {
-        self.bounds(false).find_map(|((at, sum), least, most)| {
-            let read = self.read_by(at);
-            let sentence = match (sum < least, sum > most) {
+    /// Finds the first read that is outside its bounds.
+    fn out_of_bounds(&self) -> Option<ViolationEvidence> {
+        self.bounds(false).find_map(|((at, sum), min, max)| {
+            let read = self.describe_read(at);
+            let message = match (sum < min, sum > max) {
                 (true, _) => {
-                    format!("{read} {sum}, but adds that had been acknowledged when it began make at least {least}")
+                    format!("{read} {sum}, but the adds acknowledged before its invocation sum to at least {min}")
                 }
                 (_, true) => {
-                    format!("{read} {sum}, but all that anybody had tried to add by its end makes at most {most}")
+                    format!("{read} {sum}, but the adds invoked before its completion sum to at most {max}")
                 }
                 _ => return None,
             };
-            Some(Evidence::new(sentence, &[at]))
+            Some(ViolationEvidence::new(message, &[at]))
         })
     }
 
-    /// What an eventually consistent counter keeps: no read shows what nobody tried to add, and the last one is right.
-    fn at_last(&self) -> Option<String> {
-        let is_within = |((_, sum), least, most): (Number, i64, i64)| least <= sum && sum <= most;
+    /// Describes the eventually consistent counter if the history satisfies it: no read exceeds the attempted adds, and
+    /// the last read is correct.
+    fn weaker_model(&self) -> Option<String> {
+        let is_within = |((_, sum), min, max): (IndexedAmount, i64, i64)| min <= sum && sum <= max;
         let last = self.bounds(false).max_by_key(|((at, _), ..)| self.timeline.end(*at))?;
         (is_within(last) && self.bounds(true).all(is_within))
-            .then(|| "a counter that may show adds late: its last read is right (Maelstrom's pn-counter)".to_owned())
+            .then(|| "an eventually consistent counter: the last read is correct (Maelstrom's pn-counter)".to_owned())
     }
 
-    /// `client 3 (line 12) read`
-    fn read_by(&self, at: usize) -> String {
-        let verb = if self.is_telling(at) { "was told" } else { "read" };
-        format!("{} {verb}", self.timeline.who(at))
+    /// Describes a read, for example `client 3 (line 12) from_events`.
+    fn describe_read(&self, at: usize) -> String {
+        let verb = if self.returned_total(at) { "received" } else { "read" };
+        format!("{} {verb}", self.timeline.describe(at))
     }
 
-    /// Two reads between which more or fewer adds must have taken effect than they show; all adds add one.
-    fn disorder(&self) -> Option<Evidence> {
+    /// Finds two reads whose difference is inconsistent with the adds between them. Requires that every add is an
+    /// increment by one.
+    fn order_violation(&self) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
         let mut reads = self.reads.clone();
-        reads.cold_sort_by_key(|(at, sum)| (*sum, timeline.begin(*at)));
-        let most = reads.last().map_or(0, |read| read.1) as usize;
-        // By number of adds: the read of at most so many that began last, and the read of at least so many that ended first.
-        let mut began: Vec<Option<usize>> = vec![None; most + 1];
-        let mut ended: Vec<Option<usize>> = vec![None; most + 2];
+        reads.cold_sort_by_key(|(at, sum)| (*sum, timeline.start(*at)));
+        let max = reads.last().map_or(0, |read| read.1) as usize;
+        // For each count `n`: the last-invoked read of at most `n`, and the first-completed read of at least `n`.
+        let mut last_invoked: Vec<Option<usize>> = vec![None; max + 1];
+        let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
         for &(at, sum) in &reads {
             let sum = sum as usize;
-            began[sum] = began[sum].filter(|known| timeline.begin(*known) >= timeline.begin(at)).or(Some(at));
-            ended[sum] = ended[sum].filter(|known| timeline.end(*known) <= timeline.end(at)).or(Some(at));
+            last_invoked[sum] =
+                last_invoked[sum].filter(|known| timeline.start(*known) >= timeline.start(at)).or(Some(at));
+            first_completed[sum] =
+                first_completed[sum].filter(|known| timeline.end(*known) <= timeline.end(at)).or(Some(at));
         }
-        for sum in 1..=most {
-            let (known, own) = (began[sum - 1], began[sum]);
-            began[sum] = [known, own].into_iter().flatten().max_by_key(|at| timeline.begin(*at));
+        for sum in 1..=max {
+            let (known, own) = (last_invoked[sum - 1], last_invoked[sum]);
+            last_invoked[sum] = [known, own].into_iter().flatten().max_by_key(|at| timeline.start(*at));
         }
-        for sum in (0..=most).rev() {
-            ended[sum] = [ended[sum], ended[sum + 1]].into_iter().flatten().min_by_key(|at| timeline.end(*at));
+        for sum in (0..=max).rev() {
+            first_completed[sum] = [first_completed[sum], first_completed[sum + 1]]
+                .into_iter()
+                .flatten()
+                .min_by_key(|at| timeline.end(*at));
         }
-        let from = |add: usize| add.checked_sub(1).and_then(|less| began[less]).map_or(0, |at| timeline.begin(at));
-        let by = |add: usize| ended[add].map_or(u64::MAX, |at| timeline.end(at));
-        if let Some(add) = (1..=most).find(|add| from(*add) > by(*add)) {
-            return Some(self.turned_back(ended[add]?, began[add - 1]?));
+        let from =
+            |add: usize| add.checked_sub(1).and_then(|less| last_invoked[less]).map_or(0, |at| timeline.start(at));
+        let by = |add: usize| first_completed[add].map_or(u64::MAX, |at| timeline.end(at));
+        if let Some(add) = (1..=max).find(|add| from(*add) > by(*add)) {
+            return Some(self.non_monotonic_reads(first_completed[add]?, last_invoked[add - 1]?));
         }
-        self.assign(most, &from, &by).err().map(|(first, last)| {
-            // Both ends are reads, or there is no bound there and the read alone was out of bounds.
-            self.too_many_between(ended[first - 1], began[last])
+        self.assign(max, &from, &by).err().map(|(first, last)| {
+            // A missing read means that there is no bound on that side, in which case the other read alone is out of
+            // bounds.
+            self.too_many_between(first_completed[first - 1], last_invoked[last])
         })
     }
 
-    /// Gives each of the first `most` adds a place in the order. The error is a run of places, maybe an empty one, that more adds
-    /// need than it has.
-    fn assign(
-        &self,
-        most: usize,
-        from: &dyn Fn(usize) -> u64,
-        by: &dyn Fn(usize) -> u64,
-    ) -> Result<(), (usize, usize)> {
-        // The first and the last place that each add fits; `most + 1` stands for all places after the last read.
-        let place = |&(at, _): &Number| {
-            let (begin, end) = (self.timeline.begin(at), self.timeline.end(at));
-            (partition(most + 1, |add| by(add) < begin), partition(most + 2, |add| from(add) <= end) - 1)
+    /// Assigns an add to each of the first `max` positions. The error is a range of positions, possibly empty, that too
+    /// many adds require.
+    fn assign(&self, max: usize, from: &dyn Fn(usize) -> u64, by: &dyn Fn(usize) -> u64) -> Result<(), (usize, usize)> {
+        // The first and last position that each add fits. `max + 1` represents all positions after the last read.
+        let position = |&(at, _): &IndexedAmount| {
+            let (start, end) = (self.timeline.start(at), self.timeline.end(at));
+            (partition_point(max + 1, |add| by(add) < start), partition_point(max + 2, |add| from(add) <= end) - 1)
         };
-        let mut adds: Vec<(usize, usize)> = self.adds.iter().map(place).collect();
+        let mut adds: Vec<(usize, usize)> = self.adds.iter().map(position).collect();
         if let Some(nowhere) = adds.iter().find(|(first, last)| first > last) {
             return Err(*nowhere);
         }
         adds.cold_sort();
         let (mut next, mut waiting) = (0, BinaryHeap::new());
-        // The run of places, up to now, that was only given to adds that had to be there.
+        // The positions assigned so far, each with the last position that its add fits.
         let mut run: Vec<(usize, usize)> = Vec::new();
-        for add in 1..=most {
+        for add in 1..=max {
             while let Some((_, last)) = adds.get(next).filter(|(first, _)| *first <= add) {
                 waiting.push(Reverse(*last));
                 next += 1;
             }
-            let Reverse(last) = waiting.pop().expect("so many had begun, or the read alone would be out of bounds");
+            let Reverse(last) = waiting.pop().expect("the bounds check should guarantee enough invoked adds");
             if last < add {
-                let first =
-                    run.iter().rev().take_while(|(_, other)| *other <= last).last().map_or(add, |(place, _)| *place);
+                let first = run
+                    .iter()
+                    .rev()
+                    .take_while(|(_, other)| *other <= last)
+                    .last()
+                    .map_or(add, |(position, _)| *position);
                 return Err((first, last));
             }
             run.push((add, last));
         }
-        match waiting.pop().filter(|Reverse(last)| *last <= most) {
+        match waiting.pop().filter(|Reverse(last)| *last <= max) {
             Some(Reverse(last)) => {
-                let first =
-                    run.iter().rev().take_while(|(_, other)| *other <= last).last().map_or(most, |(place, _)| *place);
+                let first = run
+                    .iter()
+                    .rev()
+                    .take_while(|(_, other)| *other <= last)
+                    .last()
+                    .map_or(max, |(position, _)| *position);
                 Err((first, last))
             }
             None => Ok(()),
@@ -473,57 +510,63 @@ impl<'a> Observed<'a> {
         self.reads.iter().find(|(at, _)| *at == read).map_or(0, |read| read.1)
     }
 
-    fn turned_back(&self, first: usize, second: usize) -> Evidence {
-        let (one, other) = (self.read_by(first), self.read_by(second));
-        let sentence = format!("{one} {}, and after that {other} {}", self.sum(first), self.sum(second));
-        Evidence::new(sentence, &[first, second])
+    fn non_monotonic_reads(&self, first: usize, second: usize) -> ViolationEvidence {
+        let (earlier, later) = (self.describe_read(first), self.describe_read(second));
+        let message = format!("{earlier} {}, and afterwards {later} {}", self.sum(first), self.sum(second));
+        ViolationEvidence::new(message, &[first, second])
     }
 
-    fn too_many_between(&self, first: Option<usize>, second: Option<usize>) -> Evidence {
-        let begin = first.map_or(0, |at| self.timeline.end(at));
-        let end = second.map_or(u64::MAX, |at| self.timeline.begin(at));
+    fn too_many_between(&self, first: Option<usize>, second: Option<usize>) -> ViolationEvidence {
+        let start = first.map_or(0, |at| self.timeline.end(at));
+        let end = second.map_or(u64::MAX, |at| self.timeline.start(at));
         let between: Vec<usize> = self.adds.iter().map(|add| add.0).collect();
         let between: Vec<usize> =
-            between.into_iter().filter(|at| self.timeline.begin(*at) > begin && self.timeline.end(*at) < end).collect();
-        let told = |read: Option<usize>| {
-            read.map_or("the counter began at 0".to_owned(), |at| format!("{} {}", self.read_by(at), self.sum(at)))
+            between.into_iter().filter(|at| self.timeline.start(*at) > start && self.timeline.end(*at) < end).collect();
+        let describe = |read: Option<usize>| {
+            read.map_or("the counter started at 0".to_owned(), |at| {
+                format!("{} {}", self.describe_read(at), self.sum(at))
+            })
         };
-        let sentence = format!(
-            "{}, and then {}; between the two {} adds of 1 began and were acknowledged",
-            told(first),
-            told(second),
+        let message = format!(
+            "{}, and then {}, but {} adds of 1 were invoked and acknowledged in between",
+            describe(first),
+            describe(second),
             between.len()
         );
         let operations: Vec<usize> = first.into_iter().chain(between).chain(second).collect();
-        Evidence::new(sentence, &operations)
+        ViolationEvidence::new(message, &operations)
     }
 
-    fn search(&self, budget: Budget) -> Finding {
-        let after = order::judge(&PnCounter, self.timeline, &self.calls(false), budget);
-        match (self.telling.is_empty(), &after) {
-            (false, Finding::Broken(_)) => match order::judge(&PnCounter, self.timeline, &self.calls(true), budget) {
-                Finding::Broken(_) => after,
-                before => before,
-            },
+    fn search(&self, budget: SearchBudget) -> ModelVerdict {
+        let after = search::check_calls(&PnCounter, self.timeline, &self.calls(false), budget);
+        match (self.adds_with_total.is_empty(), &after) {
+            (false, ModelVerdict::Invalid(_)) => {
+                match search::check_calls(&PnCounter, self.timeline, &self.calls(true), budget) {
+                    ModelVerdict::Invalid(_) => after,
+                    before => before,
+                }
+            }
             _ => after,
         }
     }
 
-    /// What the search orders. Adds that answer a sum tell the one before them, or the one after.
-    fn calls(&self, tells_before: bool) -> Vec<Call<PnCounterOp, Option<i64>>> {
+    /// Returns the operations for the search. `returns_previous` selects whether an add returns the total before it or
+    /// after it.
+    fn calls(&self, returns_previous: bool) -> Vec<IndexedCall<PnCounterOp, Option<i64>>> {
         let is_add = |at: usize| self.adds.binary_search_by_key(&at, |add| add.0).is_ok();
-        let add = |&(at, delta): &Number| {
-            let told = self.reads.binary_search_by_key(&at, |read| read.0).ok().map(|place| self.reads[place].1);
-            let after = told.map(|sum| if tells_before { sum.saturating_add(delta) } else { sum });
-            Call { at, op: PnCounterOp::Add(delta), ret: self.timeline.is_ok(at).then_some(after) }
+        let add = |&(at, delta): &IndexedAmount| {
+            let result =
+                self.reads.binary_search_by_key(&at, |read| read.0).ok().map(|position| self.reads[position].1);
+            let after = result.map(|sum| if returns_previous { sum.saturating_add(delta) } else { sum });
+            IndexedCall { at, op: PnCounterOp::Add(delta), ret: self.timeline.is_ok(at).then_some(after) }
         };
-        let read = |&(at, sum): &Number| Call { at, op: PnCounterOp::Read, ret: Some(Some(sum)) };
+        let read = |&(at, sum): &IndexedAmount| IndexedCall { at, op: PnCounterOp::Read, ret: Some(Some(sum)) };
         self.adds.iter().map(add).chain(self.reads.iter().filter(|(at, _)| !is_add(*at)).map(read)).collect()
     }
 }
 
-/// The first number below `end` for which `is_before` does not hold, which it does for all smaller ones but 0.
-fn partition(end: usize, is_before: impl Fn(usize) -> bool) -> usize {
+/// Returns the first number in `1..end` for which `is_before` is false, or `end` if there is none.
+fn partition_point(end: usize, is_before: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (1, end);
     while low < high {
         let middle = low + (high - low) / 2;
@@ -532,9 +575,9 @@ fn partition(end: usize, is_before: impl Fn(usize) -> bool) -> usize {
     low
 }
 
-/// The same by search alone.
+/// Checks the events using only the search.
 #[cfg(test)]
-pub(super) fn searched(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    let counter = Observed::read(object)?;
+pub(super) fn check_by_search(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    let counter = CounterHistory::from_events(events)?;
     Ok(counter.search(budget))
 }

@@ -1,113 +1,125 @@
-//! Transactions that append to lists and read them, as Elle's `list-append`: judged by [`crate::transactions`].
+//! Elle's `list-append` workload: transactions that append to lists and read them. Checked by [`crate::transactions`].
 
-use super::events::{NamedModel, Object};
+use super::named_model::{KeyEvents, NamedModel};
 use crate::Violation;
-use crate::history::columns::{Ending, Labels};
+use crate::history::columns::{CompletionType, LabelTable};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::history::transaction::{Consistency, Micro};
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Evidence, Finding};
-use crate::transactions::{Fate, Transaction, check};
+use crate::history::transaction::{ConsistencyLevel, MicroOp};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{ModelVerdict, ViolationEvidence};
+use crate::transactions::{Transaction, TransactionOutcome, check};
 use schism_trace::kv::{Key, Value};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "list-append",
-    object: "transactions on lists",
-    promise: "strict-serializable",
+    slot: "transactions on lists",
+    consistency: "strict-serializable",
     operations: &["txn"],
-    is_sure: |operations: &[RawOperation]| operations.iter().any(|operation| operation.has_step("append")),
-    judge,
+    is_unambiguous: |operations: &[RawOperation]| operations.iter().any(|operation| operation.has_micro_op("append")),
+    check_events,
 };
 
-/// The remedy for transactions on anything but lists.
+/// The suggestion for transactions on data types other than lists.
 const USE_ELLE: &str = "check transactions on registers with Elle (github.com/jepsen-io/elle)";
 
-fn judge(object: &Object, _: Budget) -> Result<Finding, FormatError> {
-    let mut reader = Reader::default();
-    let transactions = (0..object.operations.len()).map(|at| reader.transaction(object, at));
+fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    let mut reader = TransactionParser::default();
+    let transactions = (0..events.operations.len()).map(|at| reader.transaction(events, at));
     let transactions = transactions.collect::<Result<Vec<_>, _>>()?;
-    if !object.has_answer("txn") {
-        return Ok(Finding::Undecided("no transaction was acknowledged".to_owned()));
+    if !events.has_acknowledged("txn") {
+        return Ok(ModelVerdict::Inconclusive("no transaction was acknowledged".to_owned()));
     }
-    if let Some(twice) = reader.twice {
-        return Ok(Finding::Undecided(format!("{twice}, so that reads do not tell whose it is")));
+    if let Some(duplicate) = reader.duplicate {
+        return Ok(ModelVerdict::Inconclusive(format!("{duplicate}, so reads cannot identify the writer")));
     }
     let evidence = |Violation { certificate, .. }: Violation| {
-        let concerned: BTreeSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();
-        let sentence = reader.names.told(object, &certificate.sentence);
-        let mut evidence = Evidence { sentence, operations: concerned.into_iter().collect(), explained_by: None };
-        show_order(object, &transactions, &mut evidence);
+        let involved: BTreeSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();
+        let message = reader.names.restore_names(events, &certificate.sentence);
+        let mut evidence =
+            ViolationEvidence { message, operations: involved.into_iter().collect(), explained_by: None };
+        add_ordering_read(events, &transactions, &mut evidence);
         evidence
     };
-    let evidence: Vec<_> = check(&transactions, Consistency::StrictSerializable).into_iter().map(evidence).collect();
-    Ok(if evidence.is_empty() { Finding::Holds } else { Finding::Broken(evidence) })
+    let evidence: Vec<_> =
+        check(&transactions, ConsistencyLevel::StrictSerializable).into_iter().map(evidence).collect();
+    Ok(if evidence.is_empty() { ModelVerdict::Valid } else { ModelVerdict::Invalid(evidence) })
 }
 
-/// Reads transactions as Elle writes them: `[[:append :x 1] [:r :y [1 2]]]`.
+/// Parses transactions in Elle's format: `[[:append :x 1] [:r :y [1 2]]]`.
 #[derive(Default)]
-struct Reader {
-    names: Names,
+struct TransactionParser {
+    names: Interner,
     appended: BTreeSet<(Key, Value)>,
     /// Describes the first value that was appended to the same key twice.
-    twice: Option<String>,
+    duplicate: Option<String>,
 }
 
-impl Reader {
-    fn transaction(&mut self, object: &Object, at: usize) -> Result<Transaction, FormatError> {
-        let RawOperation { process, ending, start_ns, end_ns, ref asked, ref told, .. } = *object.operations[at];
-        let (fate, said) = match ending {
-            Ending::Ok => (Fate::Committed, told),
-            Ending::Fail => (Fate::Aborted, asked),
-            Ending::Info => (Fate::Unknown, asked),
+impl TransactionParser {
+    fn transaction(&mut self, events: &KeyEvents, at: usize) -> Result<Transaction, FormatError> {
+        let RawOperation { process, completion, start_ns, end_ns, ref argument, ref result, .. } =
+            *events.operations[at];
+        let (outcome, value) = match completion {
+            CompletionType::Ok => (TransactionOutcome::Committed, result),
+            CompletionType::Fail => (TransactionOutcome::Aborted, argument),
+            CompletionType::Info => (TransactionOutcome::Unknown, argument),
         };
-        let micros = match said {
+        let micro_ops = match value {
             Edn::Vector(steps) => steps.iter().map(|step| self.step(step)).collect(),
-            _ => Err(format!("a transaction is a list of steps such as [:r :x nil], not {}", said.spelt())),
+            _ => Err(format!(
+                "expected a transaction to be a list of micro-operations such as [:r :x nil], found {}",
+                value.to_edn_string()
+            )),
         };
-        let micros = micros.or_else(|reason| object.refuse(at, reason))?;
-        Ok(Transaction { id: at as u32, client: process, start_ns, end_ns, fate, micros })
+        let micro_ops = micro_ops.or_else(|reason| events.reject(at, reason))?;
+        Ok(Transaction { id: at as u32, client: process, start_ns, end_ns, outcome, micro_ops })
     }
 
-    fn step(&mut self, step: &Edn) -> Result<Micro, String> {
+    fn step(&mut self, step: &Edn) -> Result<MicroOp, String> {
         let parts = if let Edn::Vector(parts) = step { &parts[..] } else { &[] };
         let [name, list, element] = parts else {
-            return Err(format!("a step of a transaction is a name, a key and a value, not {}", step.spelt()));
+            return Err(format!(
+                "expected a micro-operation with a name, a key and a value, found {}",
+                step.to_edn_string()
+            ));
         };
         let key = self.names.key(list);
         match (name.name(), element) {
             (Some("append"), _) => {
                 let value = self.names.value(element);
-                if !self.appended.insert((key, value)) && self.twice.is_none() {
-                    self.twice = Some(format!("{} is appended to {} twice", element.spelt(), list.spelt()));
+                if !self.appended.insert((key, value)) && self.duplicate.is_none() {
+                    self.duplicate =
+                        Some(format!("{} is appended to {} twice", element.to_edn_string(), list.to_edn_string()));
                 }
-                Ok(Micro::Append { key, value })
+                Ok(MicroOp::Append { key, value })
             }
-            (Some("r"), Edn::Nil) => Ok(Micro::read(key)),
+            (Some("r"), Edn::Nil) => Ok(MicroOp::read(key)),
             (Some("r"), Edn::Vector(list)) => {
-                Ok(Micro::Read { key, list: list.iter().map(|element| self.names.value(element)).collect() })
+                Ok(MicroOp::Read { key, list: list.iter().map(|element| self.names.value(element)).collect() })
             }
-            (Some("r"), other) => Err(format!("a list is read as a list, not as {}; {USE_ELLE}", other.spelt())),
-            _ => Err(format!("{} is not a step on lists, which have :append and :r; {USE_ELLE}", name.spelt())),
+            (Some("r"), other) => {
+                Err(format!("expected a read to return a list, found {}; {USE_ELLE}", other.to_edn_string()))
+            }
+            _ => Err(format!("{} is not a list operation (expected :append or :r); {USE_ELLE}", name.to_edn_string())),
         }
     }
 }
 
-/// Keys and values as numbers. Those that are small whole numbers stand for themselves.
+/// Assigns IDs to keys and values. Small non-negative integers represent themselves.
 #[derive(Default)]
-struct Names {
+struct Interner {
     keys: BTreeMap<String, u32>,
     values: BTreeMap<String, u64>,
 }
 
-impl Names {
+impl Interner {
     fn key(&mut self, key: &Edn) -> Key {
         match key {
             Edn::Integer(number @ 0..0x8000_0000) => Key(*number as u32),
             other => {
                 let next = u32::MAX - self.keys.len() as u32;
-                Key(*self.keys.entry(other.spelt()).or_insert(next))
+                Key(*self.keys.entry(other.to_edn_string()).or_insert(next))
             }
         }
     }
@@ -116,65 +128,68 @@ impl Names {
         match value {
             Edn::Integer(number @ 0..) => *number as u64,
             other => {
-                let next = Labels::FIRST + self.values.len() as u64;
-                *self.values.entry(other.spelt()).or_insert(next)
+                let next = LabelTable::FIRST_ID + self.values.len() as u64;
+                *self.values.entry(other.to_edn_string()).or_insert(next)
             }
         }
     }
 
-    /// A sentence with the names in place of the numbers: `client 1's #7` is the history's eighth operation.
-    fn told(&self, object: &Object, sentence: &str) -> String {
+    /// Replaces the IDs in `message` with names from the input. For example, `client 1's #7` refers to the history's
+    /// eighth operation.
+    fn restore_names(&self, events: &KeyEvents, message: &str) -> String {
         let keys = self.keys.iter().map(|(name, number)| (Key(*number).to_string(), name));
         let values = self.values.iter().map(|(name, number)| (number.to_string(), name));
         let names: BTreeMap<String, &String> = keys.chain(values).collect();
-        let mut told = String::new();
-        for part in sentence.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
-            let word = part.trim_end_matches(|letter: char| !letter.is_alphanumeric());
-            let process = told.ends_with("client ").then(|| word.parse().ok()).flatten();
-            let place = told.ends_with("'s #").then(|| word.parse::<usize>().ok()).flatten();
-            let process = process.and_then(|process: u32| object.history.processes.get(&process));
-            match (place.filter(|place| *place < object.operations.len()), names.get(word)) {
-                _ if process.is_some() => told.push_str(&process.expect("it has a name").to_string()),
-                (Some(place), _) => {
-                    told.truncate(told.len() - "'s #".len());
-                    told.push_str(&format!(" ({})", object.place(place)));
+        let mut result = String::new();
+        for part in message.split_inclusive(|character: char| !character.is_alphanumeric()) {
+            let word = part.trim_end_matches(|character: char| !character.is_alphanumeric());
+            let process = result.ends_with("client ").then(|| word.parse().ok()).flatten();
+            let position = result.ends_with("'s #").then(|| word.parse::<usize>().ok()).flatten();
+            let process = process.and_then(|process: u32| events.history.processes.get(&process));
+            match (position.filter(|position| *position < events.operations.len()), names.get(word)) {
+                _ if process.is_some() => {
+                    result.push_str(&process.expect("the process should have a name").to_string())
                 }
-                (None, Some(name)) => told.push_str(name),
-                (None, None) => told.push_str(word),
+                (Some(position), _) => {
+                    result.truncate(result.len() - "'s #".len());
+                    result.push_str(&format!(" ({})", events.location(position)));
+                }
+                (None, Some(name)) => result.push_str(name),
+                (None, None) => result.push_str(word),
             }
-            told.push_str(&part[word.len()..]);
+            result.push_str(&part[word.len()..]);
         }
-        told
+        result
     }
 }
 
-/// Adds who read the order of two appends, where the argument has only these.
-fn show_order(object: &Object, transactions: &[Transaction], shown: &mut Evidence) {
-    let committed = |at: &usize| transactions[*at].fate == Fate::Committed;
+/// Adds the read that established the order of two appends, if the evidence contains only the appends.
+fn add_ordering_read(events: &KeyEvents, transactions: &[Transaction], evidence: &mut ViolationEvidence) {
+    let committed = |at: &usize| transactions[*at].outcome == TransactionOutcome::Committed;
     let reads = |at: usize| {
         let read =
-            |micro: &'_ Micro| if let Micro::Read { key, list } = micro { Some((*key, list.len())) } else { None };
-        transactions[at].micros.iter().filter_map(read).filter(|(_, length)| *length > 0)
+            |micro: &'_ MicroOp| if let MicroOp::Read { key, list } = micro { Some((*key, list.len())) } else { None };
+        transactions[at].micro_ops.iter().filter_map(read).filter(|(_, length)| *length > 0)
     };
     let appended = |at: &usize| {
-        transactions[*at].micros.iter().filter_map(|micro| match micro {
-            Micro::Append { key, .. } => Some(*key),
-            Micro::Read { .. } => None,
+        transactions[*at].micro_ops.iter().filter_map(|micro| match micro {
+            MicroOp::Append { key, .. } => Some(*key),
+            MicroOp::Read { .. } => None,
         })
     };
-    let mut keys: Vec<Key> = shown.operations.iter().flat_map(appended).collect();
+    let mut keys: Vec<Key> = evidence.operations.iter().flat_map(appended).collect();
     keys.sort_unstable();
-    // Those to which two of them appended.
+    // The keys to which two of these transactions appended.
     let keys: BTreeSet<Key> = keys.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
     for key in keys {
         let of_key = |at: usize| reads(at).filter(|(read, _)| *read == key).map(|(_, length)| length).max();
-        if shown.operations.iter().filter(|at| committed(at)).any(|at| of_key(*at).is_some()) {
+        if evidence.operations.iter().filter(|at| committed(at)).any(|at| of_key(*at).is_some()) {
             continue;
         }
         let readers = (0..transactions.len()).filter(committed).filter_map(|at| Some((of_key(at)?, Reverse(at))));
         if let Some((_, Reverse(reader))) = readers.max() {
-            shown.sentence += &format!("; {} read that order", object.who(reader));
-            shown.operations.push(reader);
+            evidence.message += &format!("; {} read that order", events.describe(reader));
+            evidence.operations.push(reader);
         }
     }
 }

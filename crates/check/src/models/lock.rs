@@ -1,58 +1,60 @@
-//! A lock with fencing tokens and an optional lease. It is checked by search.
+//! A lock model with fencing tokens and an optional lease. It is checked by search.
 
-use crate::linearizability::model::{Model, Times};
+use crate::linearizability::model::{Model, OperationTimes};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// A lock. Whoever gets it is given a token that is greater than all before, and lets it go with that token.
+/// A model of a lock with fencing tokens. Each acquisition returns a token greater than all earlier ones, which the
+/// holder uses to release the lock.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Lock {
-    /// After how long a lock that was not released is free again; `None`: never. It is held for at least that long after its
-    /// holder asked for it.
+    /// The time after which an unreleased lock becomes free, or `None` if it never does. The lock is held for at least
+    /// this long after the acquire was invoked.
     pub lease: Option<Duration>,
 }
 
-/// What a [`Lock`] is asked.
+/// A request to a [`Lock`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockOp {
-    /// Get the lock, if it is free.
+    /// Acquires the lock if it is free.
     Acquire,
-    /// Let it go.
+    /// Releases the lock.
     Release {
-        /// The token that was given with it.
+        /// The token that was returned on acquisition.
         token: u64,
     },
 }
 
-/// What a [`Lock`] answers.
+/// A response from a [`Lock`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LockAnswer {
-    /// The lock is its client's.
+pub enum LockResponse {
+    /// The client acquired the lock.
     Granted {
-        /// Greater than all tokens before.
+        /// The fencing token, which is greater than all earlier tokens.
         token: u64,
     },
-    /// Somebody else holds it.
+    /// Another client holds the lock.
     Busy,
-    /// It was let go.
+    /// The lock was released.
     Released,
-    /// The token is not that of the holder: the lease has ended.
+    /// The token does not belong to the current holder, for example because the lease expired.
     NotHeld,
 }
 
-/// What is known of a [`Lock`] at one moment.
+/// The state of a [`Lock`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LockState {
-    /// The greatest token that is known to have been given.
-    pub(super) newest: Option<u64>,
+    /// The greatest token known to have been issued.
+    pub(super) max_token: Option<u64>,
     holder: Holder,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Holder {
-    Nobody,
-    /// Its token, unless the answer was lost; and the earliest instant at which the lease may end, in nanoseconds.
-    Somebody {
+    Free,
+    /// The holder's token, unless the response was lost, and the earliest time at which the lease may expire, in
+    /// nanoseconds.
+    Held {
         token: Option<u64>,
         until_ns: u64,
     },
@@ -61,38 +63,46 @@ enum Holder {
 impl Model for Lock {
     type State = LockState;
     type Op = LockOp;
-    type Ret = LockAnswer;
+    type Ret = LockResponse;
 
     fn initial(&self) -> LockState {
-        LockState { newest: None, holder: Holder::Nobody }
+        LockState { max_token: None, holder: Holder::Free }
     }
 
-    fn step(&self, state: &LockState, op: &LockOp, ret: Option<&LockAnswer>) -> Option<LockState> {
-        self.steps(state, op, ret, Times { called_ns: 0, returned_ns: Some(0) }).pop()
+    fn step(&self, state: &LockState, op: &LockOp, ret: Option<&LockResponse>) -> Option<LockState> {
+        self.steps(state, op, ret, OperationTimes { called_ns: 0, returned_ns: Some(0) }).pop()
     }
 
-    fn steps(&self, state: &LockState, op: &LockOp, ret: Option<&LockAnswer>, times: Times) -> Vec<LockState> {
+    fn steps(
+        &self,
+        state: &LockState,
+        op: &LockOp,
+        ret: Option<&LockResponse>,
+        times: OperationTimes,
+    ) -> Vec<LockState> {
         let (is_held, token, until_ns) = match state.holder {
-            Holder::Nobody => (false, None, 0),
-            Holder::Somebody { token, until_ns } => (true, token, until_ns),
+            Holder::Free => (false, None, 0),
+            Holder::Held { token, until_ns } => (true, token, until_ns),
         };
-        let may_be_over = self.lease.is_some() && times.returned_ns.is_none_or(|at_ns| at_ns >= until_ns);
-        let may_be_free = !is_held || may_be_over;
+        let may_have_expired = self.lease.is_some() && times.returned_ns.is_none_or(|at_ns| at_ns >= until_ns);
+        let may_be_free = !is_held || may_have_expired;
         let lease_ns = self.lease.map_or(u64::MAX, |lease| lease.as_nanos() as u64);
-        let held = |token| Holder::Somebody { token, until_ns: times.called_ns.saturating_add(lease_ns) };
+        let held = |token| Holder::Held { token, until_ns: times.called_ns.saturating_add(lease_ns) };
         let after = match (op, ret) {
-            (LockOp::Acquire, Some(LockAnswer::Granted { token })) if may_be_free && Some(*token) > state.newest => {
-                Some(LockState { newest: Some(*token), holder: held(Some(*token)) })
-            }
-            (LockOp::Acquire, Some(LockAnswer::Busy)) if is_held => Some(*state),
-            (LockOp::Acquire, None) if may_be_free => Some(LockState { holder: held(None), ..*state }),
-            (LockOp::Release { token: shown }, None | Some(LockAnswer::Released))
-                if is_held && token == Some(*shown) =>
+            (LockOp::Acquire, Some(LockResponse::Granted { token }))
+                if may_be_free && Some(*token) > state.max_token =>
             {
-                Some(LockState { holder: Holder::Nobody, ..*state })
+                Some(LockState { max_token: Some(*token), holder: held(Some(*token)) })
             }
-            (LockOp::Release { token: shown }, Some(LockAnswer::NotHeld))
-                if !is_held || token != Some(*shown) || may_be_over =>
+            (LockOp::Acquire, Some(LockResponse::Busy)) if is_held => Some(*state),
+            (LockOp::Acquire, None) if may_be_free => Some(LockState { holder: held(None), ..*state }),
+            (LockOp::Release { token: presented }, None | Some(LockResponse::Released))
+                if is_held && token == Some(*presented) =>
+            {
+                Some(LockState { holder: Holder::Free, ..*state })
+            }
+            (LockOp::Release { token: presented }, Some(LockResponse::NotHeld))
+                if !is_held || token != Some(*presented) || may_have_expired =>
             {
                 Some(*state)
             }
@@ -101,7 +111,7 @@ impl Model for Lock {
         after.into_iter().collect()
     }
 
-    fn is_too_late(&self, state: &LockState, _: &LockOp, ret: &LockAnswer) -> bool {
-        matches!(ret, LockAnswer::Granted { token } if Some(*token) <= state.newest)
+    fn is_permanently_illegal(&self, state: &LockState, _: &LockOp, ret: &LockResponse) -> bool {
+        matches!(ret, LockResponse::Granted { token } if Some(*token) <= state.max_token)
     }
 }

@@ -1,79 +1,80 @@
-//! A log: records are appended to it, and a read answers them in order, from an index on.
+//! The log model: records are appended, and a read returns them in order from a given index.
 //!
-//! Where each record is appended once, answers tell the index of what they show, and so the order: the append at index 4 comes
-//! after all reads that saw four records, and before all that saw five. An order exists unless two answers differ about an
-//! index, time has two operations the other way round, or nobody can have appended what lies at an index. That takes time in
-//! proportion to what was read.
+//! If each record is appended once, responses reveal the index of each record and thus the order: the append at index 4
+//! follows all reads that saw four records and precedes all that saw five. A linearization exists unless two responses
+//! disagree about an index, the implied order contradicts real time, or no append can account for an index. The check
+//! takes time linear in the amount of data read.
 //!
-//! An append answers `[record index]`, or only what was appended, which may be the client's choice. One of unknown outcome
-//! happened if its record was seen. If not, it may fill an index that nobody has seen.
+//! An append returns `[record index]`, or just the record, which the client may have chosen. An indeterminate append
+//! took effect if its record was observed. Otherwise it may fill an index that no operation observed.
 
-use super::events::{NamedModel, Object};
-use super::timeline::{Timeline, Values};
-use crate::history::columns::Ending;
+use super::named_model::{KeyEvents, NamedModel};
+use super::timeline::{Timeline, ValueInterner};
+use crate::history::columns::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use crate::sort::ColdSort;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A log to which records are appended, each once. A service whose clients may repeat an append must know it by its tag, or a
-/// record is in the log twice.
+/// A model of an append-only log.
+///
+/// Each append must take effect at most once, so a service whose clients retry must deduplicate appends by request ID.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Log;
 
-/// What a [`Log`] is asked.
+/// A request to a [`Log`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LogOp {
-    /// Append a record. The check is fastest if each is appended once.
+    /// Appends a record. Checking is fastest if all records are distinct.
     Append(u64),
-    /// Tell all records from this index on, counted from 0.
+    /// Reads all records from an index to the end.
     Read {
-        /// The first record to tell.
+        /// The zero-based index of the first record to return.
         from: u64,
     },
 }
 
-/// What a [`Log`] answers.
+/// A response from a [`Log`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LogAnswer {
-    /// The record is in the log, and so many records are before it. `None` if the service does not say that, or has indices with
-    /// gaps.
+pub enum LogResponse {
+    /// The record was appended at this zero-based index. `None` if the service does not report indices, or if its
+    /// indices have gaps.
     Appended(Option<u64>),
-    /// All records from the index on that was asked for.
+    /// All records from the requested index to the end.
     Records(Vec<u64>),
 }
 
 impl Model for Log {
     type State = Vec<u64>;
     type Op = LogOp;
-    type Ret = LogAnswer;
+    type Ret = LogResponse;
 
     fn initial(&self) -> Vec<u64> {
         Vec::new()
     }
 
-    fn step(&self, log: &Vec<u64>, op: &LogOp, ret: Option<&LogAnswer>) -> Option<Vec<u64>> {
+    fn step(&self, log: &Vec<u64>, op: &LogOp, ret: Option<&LogResponse>) -> Option<Vec<u64>> {
         let mut after = log.clone();
-        let fits = match (op, ret) {
-            (LogOp::Append(record), None | Some(LogAnswer::Appended(_))) => {
+        let is_legal = match (op, ret) {
+            (LogOp::Append(record), None | Some(LogResponse::Appended(_))) => {
                 after.push(*record);
-                !matches!(ret, Some(LogAnswer::Appended(Some(index))) if *index != log.len() as u64)
+                !matches!(ret, Some(LogResponse::Appended(Some(index))) if *index != log.len() as u64)
             }
             (LogOp::Read { .. }, None) => true,
-            (LogOp::Read { from }, Some(LogAnswer::Records(seen))) => {
+            (LogOp::Read { from }, Some(LogResponse::Records(seen))) => {
                 log.get(*from as usize..).unwrap_or(&[]) == &seen[..]
             }
             _ => false,
         };
-        fits.then_some(after)
+        is_legal.then_some(after)
     }
 
-    fn is_too_late(&self, log: &Vec<u64>, op: &LogOp, ret: &LogAnswer) -> bool {
+    fn is_permanently_illegal(&self, log: &Vec<u64>, op: &LogOp, ret: &LogResponse) -> bool {
         match (op, ret) {
-            (LogOp::Append(_), LogAnswer::Appended(index)) => index.is_some_and(|index| index < log.len() as u64),
-            (LogOp::Read { from }, LogAnswer::Records(seen)) => {
+            (LogOp::Append(_), LogResponse::Appended(index)) => index.is_some_and(|index| index < log.len() as u64),
+            (LogOp::Read { from }, LogResponse::Records(seen)) => {
                 log.get(*from as usize..).is_some_and(|held| !seen.starts_with(held))
             }
             _ => true,
@@ -84,21 +85,25 @@ impl Model for Log {
         matches!(op, LogOp::Read { .. })
     }
 
-    fn fast_check(&self, history: &[Invocation<&LogOp, &LogAnswer>], _: Budget) -> Option<Finding> {
+    fn fast_check(&self, history: &[Invocation<&LogOp, &LogResponse>], _: SearchBudget) -> Option<ModelVerdict> {
         let timeline = Timeline::new(history);
-        let mut log = Observed::new(&timeline);
-        // Larger indices could overflow; the search copes with them.
+        let mut log = LogHistory::new(&timeline);
+        // Larger indices could overflow, so leave them to the search.
         let small = |index: u64| isize::try_from(index).ok().map(|index| index as usize);
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
-                (LogOp::Append(record), None | Some(LogAnswer::Appended(None))) => {
-                    log.appends.push(Append { at, record: log.values.typed(*record), index: None });
+                (LogOp::Append(record), None | Some(LogResponse::Appended(None))) => {
+                    log.appends.push(Append { at, record: log.values.intern_u64(*record), index: None });
                 }
-                (LogOp::Append(record), Some(LogAnswer::Appended(Some(index)))) => {
-                    log.appends.push(Append { at, record: log.values.typed(*record), index: Some(small(*index)?) });
+                (LogOp::Append(record), Some(LogResponse::Appended(Some(index)))) => {
+                    log.appends.push(Append {
+                        at,
+                        record: log.values.intern_u64(*record),
+                        index: Some(small(*index)?),
+                    });
                 }
-                (LogOp::Read { from }, Some(LogAnswer::Records(seen))) => {
-                    let records = seen.iter().map(|record| log.values.typed(*record)).collect();
+                (LogOp::Read { from }, Some(LogResponse::Records(seen))) => {
+                    let records = seen.iter().map(|record| log.values.intern_u64(*record)).collect();
                     log.reads.push(Read { at, from: small(*from)?, records });
                 }
                 (LogOp::Read { .. }, None) => {}
@@ -111,120 +116,130 @@ impl Model for Log {
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "log",
-    object: "a log",
-    promise: "linearizable",
+    slot: "a log",
+    consistency: "linearizable",
     operations: &["append", "read"],
-    is_sure: |operations: &[RawOperation]| {
-        // Text is appended to a register, too, but no read of one answers a list.
-        let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
+    is_unambiguous: |operations: &[RawOperation]| {
+        // Registers also support appends, but their reads do not return lists.
+        let mut reads =
+            operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
         let is_index = |operation: &RawOperation| {
-            matches!(operation.told, Edn::Integer(_)) && operation.told != *operation.given()
+            matches!(operation.result, Edn::Integer(_)) && operation.result != *operation.update_value()
         };
         let mut appends = operations.iter().filter(|operation| &*operation.f == "append").peekable();
         appends.peek().is_some()
             && !appends.any(is_index)
             && reads.clone().next().is_some()
-            && reads.all(|read| matches!(read.told, Edn::Vector(_)))
+            && reads.all(|read| matches!(read.result, Edn::Vector(_)))
     },
-    judge,
+    check_events,
 };
 
 /// An append that did not fail.
 struct Append {
     at: usize,
     record: u32,
-    /// Its index, as the answer or a read told.
+    /// The record's index, as reported by the response or by a read.
     index: Option<usize>,
 }
 
-/// A read that was answered.
+/// An acknowledged read.
 struct Read {
     at: usize,
     from: usize,
     records: Vec<u32>,
 }
 
-/// What is known of an index: the record, and the operation that showed it.
-type Place = Option<(u32, usize)>;
+/// The record at an index, and the operation that revealed it.
+type Slot = Option<(u32, usize)>;
 
-struct Observed<'a> {
+struct LogHistory<'a> {
     timeline: &'a Timeline<'a>,
-    values: Values,
+    values: ValueInterner,
     appends: Vec<Append>,
-    refused: BTreeMap<u32, usize>,
+    failed: BTreeMap<u32, usize>,
     reads: Vec<Read>,
 }
 
-fn judge(object: &Object, _: Budget) -> Result<Finding, FormatError> {
-    Ok(Observed::read(object)?.decide())
+fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    Ok(LogHistory::from_events(events)?.decide())
 }
 
-impl<'a> Observed<'a> {
-    fn new(timeline: &'a Timeline<'a>) -> Observed<'a> {
-        let (appends, refused, reads) = (Vec::new(), BTreeMap::new(), Vec::new());
-        Observed { timeline, values: Values::default(), appends, refused, reads }
+impl<'a> LogHistory<'a> {
+    fn new(timeline: &'a Timeline<'a>) -> LogHistory<'a> {
+        let (appends, failed, reads) = (Vec::new(), BTreeMap::new(), Vec::new());
+        LogHistory { timeline, values: ValueInterner::default(), appends, failed, reads }
     }
 
-    fn decide(mut self) -> Finding {
+    fn decide(mut self) -> ModelVerdict {
         if self.reads.is_empty() && self.appends.iter().all(|append| append.index.is_none()) {
-            return Finding::Undecided("no answer shows what the log holds".to_owned());
+            return ModelVerdict::Inconclusive("no response reveals the contents of the log".to_owned());
         }
         let by_record: BTreeMap<u32, usize> = self.appends.iter().map(|append| (append.record, append.at)).collect();
         if by_record.len() < self.appends.len() {
-            return Finding::Undecided("a record is appended twice, so that reads do not tell whose it is".to_owned());
+            return ModelVerdict::Inconclusive(
+                "a record is appended twice, so reads cannot identify the writer".to_owned(),
+            );
         }
-        let places = match self.stranger(&by_record).map_or_else(|| self.places(), Err) {
-            Ok(places) => places,
-            Err(evidence) => return Finding::Broken(vec![evidence]),
+        let slots = match self.find_unexpected(&by_record).map_or_else(|| self.resolve_slots(), Err) {
+            Ok(slots) => slots,
+            Err(evidence) => return ModelVerdict::Invalid(vec![evidence]),
         };
-        match self.disorder().or_else(|| self.unmade(&places)) {
-            Some(evidence) => Finding::Broken(vec![evidence]),
-            None if self.is_open(&places) => {
-                Finding::Undecided("answers leave open which record is at which index".to_owned())
+        match self.order_violation().or_else(|| self.find_unfillable_hole(&slots)) {
+            Some(evidence) => ModelVerdict::Invalid(vec![evidence]),
+            None if self.is_ambiguous(&slots) => {
+                ModelVerdict::Inconclusive("the responses do not determine which record is at which index".to_owned())
             }
-            None => Finding::Holds,
+            None => ModelVerdict::Valid,
         }
     }
 
-    fn read(object: &'a Object<'a>) -> Result<Observed<'a>, FormatError> {
-        let mut log = Observed::new(object);
+    fn from_events(events: &'a KeyEvents<'a>) -> Result<LogHistory<'a>, FormatError> {
+        let mut log = LogHistory::new(events);
         let index = |at: usize, value: &Edn| match value {
             Edn::Nil => Ok(None),
             Edn::Integer(index @ 0..) => Ok(Some(*index as usize)),
-            other => object.refuse(at, format!("an index of a log is a whole number from 0, not {}", other.spelt())),
+            other => events
+                .reject(at, format!("expected a non-negative integer as a log index, found {}", other.to_edn_string())),
         };
-        for (at, operation) in object.operations.iter().enumerate() {
-            match (&*operation.f, operation.ending, &operation.told) {
-                ("append", Ending::Fail, _) => drop(log.refused.insert(log.values.number(&operation.asked), at)),
-                ("append", ending, told) => {
-                    let asked = &operation.asked;
-                    let (record, index) = match told {
-                        Edn::Integer(_) if ending == Ending::Ok && told != asked && *asked != Edn::Nil => {
-                            let (asked, told) = (asked.spelt(), told.spelt());
-                            let form = format!(
-                                "an append of {asked} answers [{asked} index], or {asked} alone, and not {told}"
+        for (at, operation) in events.operations.iter().enumerate() {
+            match (&*operation.f, operation.completion, &operation.result) {
+                ("append", CompletionType::Fail, _) => {
+                    drop(log.failed.insert(log.values.intern_edn(&operation.argument), at))
+                }
+                ("append", completion, result) => {
+                    let argument = &operation.argument;
+                    let (record, index) = match result {
+                        Edn::Integer(_)
+                            if completion == CompletionType::Ok && result != argument && *argument != Edn::Nil =>
+                        {
+                            let (argument, result) = (argument.to_edn_string(), result.to_edn_string());
+                            let reason = format!(
+                                "expected an append of {argument} to return [{argument} index] or {argument}, found {result}"
                             );
-                            return object.refuse(at, form);
+                            return events.reject(at, reason);
                         }
                         Edn::Vector(pair)
-                            if pair.len() == 2 && told != asked && [&pair[0], &Edn::Nil].contains(&asked) =>
+                            if pair.len() == 2 && result != argument && [&pair[0], &Edn::Nil].contains(&argument) =>
                         {
-                            (&pair[0], if ending == Ending::Ok { index(at, &pair[1])? } else { None })
+                            (&pair[0], if completion == CompletionType::Ok { index(at, &pair[1])? } else { None })
                         }
-                        _ => (operation.given(), None),
+                        _ => (operation.update_value(), None),
                     };
-                    log.appends.push(Append { at, record: log.values.number(record), index });
+                    log.appends.push(Append { at, record: log.values.intern_edn(record), index });
                 }
-                (_, Ending::Ok, Edn::Vector(told)) => {
-                    let from = index(at, &operation.asked)?.unwrap_or(0);
-                    let records = told.iter().map(|record| log.values.number(record)).collect();
+                (_, CompletionType::Ok, Edn::Vector(result)) => {
+                    let from = index(at, &operation.argument)?.unwrap_or(0);
+                    let records = result.iter().map(|record| log.values.intern_edn(record)).collect();
                     log.reads.push(Read { at, from, records });
                 }
-                (_, Ending::Ok, other) => {
-                    return object
-                        .refuse(at, format!("a read of a log answers a list of records, not {}", other.spelt()));
+                (_, CompletionType::Ok, other) => {
+                    return events.reject(
+                        at,
+                        format!("expected a log read to return a list of records, found {}", other.to_edn_string()),
+                    );
                 }
-                (_, Ending::Fail | Ending::Info, _) => {}
+                (_, CompletionType::Fail | CompletionType::Info, _) => {}
             }
         }
         Ok(log)
@@ -234,56 +249,59 @@ impl<'a> Observed<'a> {
         self.values.name(record)
     }
 
-    /// A record that was read and that nobody can have appended.
-    fn stranger(&self, appended: &BTreeMap<u32, usize>) -> Option<Evidence> {
+    /// Finds a record that was read but never successfully appended.
+    fn find_unexpected(&self, appended: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let record = read.records.iter().find(|record| !appended.contains_key(record))?;
-            let (who, name) = (self.timeline.who(read.at), self.name(*record));
-            Some(match self.refused.get(record) {
+            let (client, name) = (self.timeline.describe(read.at), self.name(*record));
+            Some(match self.failed.get(record) {
                 Some(at) => {
-                    let refused = self.timeline.who(*at);
-                    evidence(
-                        format!("{who} read {name}, but {refused}, who was to append it, was told that this failed"),
-                        &[*at, read.at],
-                    )
+                    let failed = self.timeline.describe(*at);
+                    evidence(format!("{client} read {name}, but its append by {failed} had failed"), &[*at, read.at])
                 }
-                None => evidence(format!("{who} read {name}, which nobody ever appended"), &[read.at]),
+                None => evidence(format!("{client} read {name}, which was never appended"), &[read.at]),
             })
         })
     }
 
-    /// What lies at each index, as far as answers show it; appends learn theirs. The error is two answers that differ.
-    fn places(&mut self) -> Result<Vec<Place>, Evidence> {
-        let shown = self.appends.iter().filter_map(|append| Some((append.index?, append.record, append.at)));
+    /// Determines the record at each index, as far as responses reveal it, and stores each append's index. Returns
+    /// evidence if two responses conflict.
+    fn resolve_slots(&mut self) -> Result<Vec<Slot>, ViolationEvidence> {
+        let appended = self.appends.iter().filter_map(|append| Some((append.index?, append.record, append.at)));
         let read = self.reads.iter().flat_map(|read| {
             read.records.iter().enumerate().map(|(offset, record)| (read.from + offset, *record, read.at))
         });
-        let mut places: Vec<Place> = Vec::new();
+        let mut places: Vec<Slot> = Vec::new();
         let mut indices: Vec<Option<(usize, usize)>> = vec![None; self.values.names.len()];
-        // An index that was made up must not take all memory.
-        let most = self.reads.iter().map(|read| read.from + read.records.len()).max().unwrap_or(0);
-        let most = most.max(self.appends.len());
-        for (index, record, at) in shown.chain(read) {
+        // Bound the index so that a bogus one cannot exhaust memory.
+        let max = self.reads.iter().map(|read| read.from + read.records.len()).max().unwrap_or(0);
+        let max = max.max(self.appends.len());
+        for (index, record, at) in appended.chain(read) {
             let name = self.name(record);
-            let who = |at: usize| self.timeline.who(at);
-            if index >= most {
-                let sentence = format!("{} appended {name} at index {index}, but there are no {index} others", who(at));
-                return Err(evidence(sentence, &[at]));
+            let client = |at: usize| self.timeline.describe(at);
+            if index >= max {
+                let message = format!(
+                    "{} appended {name} at index {index}, but fewer than {index} other records exist",
+                    client(at)
+                );
+                return Err(evidence(message, &[at]));
             }
             if places.len() <= index {
                 places.resize(index + 1, None);
             }
             let (other, by) = *places[index].get_or_insert((record, at));
             if other != record {
-                return Err(self.replaced((other, by), (record, at), index));
+                return Err(self.conflicting_records((other, by), (record, at), index));
             }
-            let (elsewhere, by) = *indices[record as usize].get_or_insert((index, at));
-            if elsewhere != index {
-                let sentence = match by == at {
-                    true => format!("{} read {name} twice, at index {elsewhere} and at {index}", who(at)),
-                    false => format!("{name} is at index {elsewhere} for {} and at {index} for {}", who(by), who(at)),
+            let (known_index, by) = *indices[record as usize].get_or_insert((index, at));
+            if known_index != index {
+                let message = match by == at {
+                    true => format!("{} read {name} twice, at index {known_index} and at {index}", client(at)),
+                    false => {
+                        format!("{name} is at index {known_index} for {} but at {index} for {}", client(by), client(at))
+                    }
                 };
-                return Err(evidence(sentence, &[by, at]));
+                return Err(evidence(message, &[by, at]));
             }
         }
         for append in &mut self.appends {
@@ -292,26 +310,27 @@ impl<'a> Observed<'a> {
         Ok(places)
     }
 
-    /// Two operations that show different records at one index.
-    fn replaced(&self, one: (u32, usize), other: (u32, usize), index: usize) -> Evidence {
+    /// Describes two operations that report different records at the same index.
+    fn conflicting_records(&self, left: (u32, usize), right: (u32, usize), index: usize) -> ViolationEvidence {
         let timeline = self.timeline;
         let [(old, first), (new, second)] =
-            if timeline.begin(one.1) <= timeline.begin(other.1) { [one, other] } else { [other, one] };
-        let did = |at: usize| if self.find_read(at).is_some() { "read" } else { "appended" };
+            if timeline.start(left.1) <= timeline.start(right.1) { [left, right] } else { [right, left] };
+        let verb = |at: usize| if self.find_read(at).is_some() { "read" } else { "appended" };
         let (old, new) = (self.name(old), self.name(new));
         let lost =
-            if timeline.end(first) < timeline.begin(second) { format!("{old} is lost: ") } else { String::new() };
-        let sentence = format!(
+            if timeline.end(first) < timeline.start(second) { format!("{old} was lost: ") } else { String::new() };
+        let message = format!(
             "{lost}{} {} {old} at index {index}, and {} {} {new} there",
-            timeline.who(first),
-            did(first),
-            timeline.who(second),
-            did(second)
+            timeline.describe(first),
+            verb(first),
+            timeline.describe(second),
+            verb(second)
         );
-        evidence(sentence, &[first, second])
+        evidence(message, &[first, second])
     }
 
-    /// Reads and appends by their place in the order. An acknowledged append that nobody saw comes last.
+    /// Returns the reads and appends sorted by their position in the implied order. An acknowledged append that was
+    /// never observed comes last.
     fn order(&self) -> Vec<(usize, usize)> {
         let append = |append: &Append| match append.index {
             Some(index) => Some((2 * index + 1, append.at)),
@@ -324,120 +343,135 @@ impl<'a> Observed<'a> {
         order
     }
 
-    /// Whether a read only shows that the log was no longer than this.
+    /// Returns `true` if a read only gives an upper bound on the log's length.
     fn is_past_the_end(&self, at: usize) -> bool {
         self.find_read(at).is_some_and(|read| read.from > 0 && read.records.is_empty())
     }
 
     fn find_read(&self, at: usize) -> Option<&Read> {
-        self.reads.binary_search_by_key(&at, |read| read.at).ok().map(|place| &self.reads[place])
+        self.reads.binary_search_by_key(&at, |read| read.at).ok().map(|position| &self.reads[position])
     }
 
-    /// Two operations that the answers put in one order, and time in the other.
-    fn disorder(&self) -> Option<Evidence> {
+    /// Finds two operations whose implied order contradicts their real-time order.
+    fn order_violation(&self) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
-        // Of all operations in earlier places, the one that began last.
+        // The last-invoked operation among all earlier positions.
         let mut last: Option<usize> = None;
-        for places in self.order().chunk_by(|one, other| one.0 == other.0) {
-            for &(_, at) in places {
-                let reversed = last.filter(|before| timeline.end(at) < timeline.begin(*before));
+        for group in self.order().chunk_by(|left, right| left.0 == right.0) {
+            for &(_, at) in group {
+                let reversed = last.filter(|before| timeline.end(at) < timeline.start(*before));
                 if let Some(before) = reversed.filter(|_| !self.is_past_the_end(at)) {
                     return Some(self.reversed(before, at));
                 }
             }
-            let newest = places.iter().map(|(_, at)| *at).max_by_key(|at| timeline.begin(*at));
-            last = last.into_iter().chain(newest).max_by_key(|at| timeline.begin(*at));
+            let newest = group.iter().map(|(_, at)| *at).max_by_key(|at| timeline.start(*at));
+            last = last.into_iter().chain(newest).max_by_key(|at| timeline.start(*at));
         }
         None
     }
 
-    /// The answers put `before` first, but it began only after `after` had ended.
-    fn reversed(&self, before: usize, after: usize) -> Evidence {
-        let who = |at: usize| self.timeline.who(at);
-        let append = |at: usize| self.appends.iter().find(|append| append.at == at).expect("what is no read appends");
+    /// Describes a violation in which the responses order `before` first, although it was invoked after `after`
+    /// completed.
+    fn reversed(&self, before: usize, after: usize) -> ViolationEvidence {
+        let client = |at: usize| self.timeline.describe(at);
+        let append = |at: usize| {
+            self.appends
+                .iter()
+                .find(|append| append.at == at)
+                .expect("an operation that is not a read should be an append")
+        };
         let index = |append: &Append| append.index.map_or(String::new(), |index| format!(" at index {index}"));
-        let sentence = match (self.find_read(before), self.find_read(after)) {
+        let message = match (self.find_read(before), self.find_read(after)) {
             (Some(_), None) => {
                 let lost = append(after);
                 let name = self.name(lost.record);
-                let is_back = self.reads.iter().any(|read| {
-                    self.timeline.begin(read.at) > self.timeline.end(before) && read.records.contains(&lost.record)
+                let reappears = self.reads.iter().any(|read| {
+                    self.timeline.start(read.at) > self.timeline.end(before) && read.records.contains(&lost.record)
                 });
-                let fate = if is_back { "was missing" } else { "is lost" };
+                let outcome = if reappears { "was missing" } else { "was lost" };
                 format!(
-                    "{name} {fate}: {} had appended it{}, and then {} read without it",
-                    who(after),
+                    "{name} {outcome}: {} had appended it{}, but it was absent from a later read by {}",
+                    client(after),
                     index(lost),
-                    who(before)
+                    client(before)
                 )
             }
             (Some(stale), Some(fresh)) => format!(
                 "{} read {} records, and then {} read only {}",
-                who(after),
+                client(after),
                 fresh.from + fresh.records.len(),
-                who(before),
+                client(before),
                 stale.from + stale.records.len()
             ),
             (None, Some(_)) => {
                 let early = append(before);
-                format!("{} had read {} before {} began to append it", who(after), self.name(early.record), who(before))
+                format!(
+                    "{} had read {} before {} started to append it",
+                    client(after),
+                    self.name(early.record),
+                    client(before)
+                )
             }
             (None, None) => {
                 let (old, new) = (append(after), append(before));
-                let (one, other) = (self.name(old.record), self.name(new.record));
+                let (old_name, new_name) = (self.name(old.record), self.name(new.record));
                 let (at, later) = (index(old), index(new));
-                format!("{} had appended {one}{at} before {} appended {other}{later}", who(after), who(before))
+                format!(
+                    "{} had appended {old_name}{at} before {} appended {new_name}{later}",
+                    client(after),
+                    client(before)
+                )
             }
         };
-        evidence(sentence, &[after, before])
+        evidence(message, &[after, before])
     }
 
-    /// Indices below the end of the log of which nobody has seen the record.
-    fn holes<'b>(&self, places: &'b [Place]) -> impl Iterator<Item = usize> + use<'b> {
-        places.iter().enumerate().filter(|(_, place)| place.is_none()).map(|(index, _)| index)
+    /// Returns the indices below the end of the log whose record was never observed.
+    fn holes<'b>(&self, slots: &'b [Slot]) -> impl Iterator<Item = usize> + use<'b> {
+        slots.iter().enumerate().filter(|(_, position)| position.is_none()).map(|(index, _)| index)
     }
 
-    /// Whether an acknowledged append may lie in a hole, or after the end.
-    fn is_open(&self, places: &[Place]) -> bool {
-        let is_somewhere = |append: &Append| append.index.is_none() && self.timeline.end(append.at) < u64::MAX;
-        self.holes(places).next().is_some() && self.appends.iter().any(is_somewhere)
+    /// Returns `true` if an acknowledged append could be either in a hole or past the end.
+    fn is_ambiguous(&self, slots: &[Slot]) -> bool {
+        let is_unplaced = |append: &Append| append.index.is_none() && self.timeline.end(append.at) < u64::MAX;
+        self.holes(slots).next().is_some() && self.appends.iter().any(is_unplaced)
     }
 
-    /// A hole for which no append is left that began in time.
-    fn unmade(&self, places: &[Place]) -> Option<Evidence> {
+    /// Finds a hole that no remaining append was invoked early enough to fill.
+    fn find_unfillable_hole(&self, slots: &[Slot]) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
-        let mut left: Vec<u64> = self
+        let mut unplaced: Vec<u64> = self
             .appends
             .iter()
             .filter(|append| append.index.is_none())
-            .map(|append| timeline.begin(append.at))
+            .map(|append| timeline.start(append.at))
             .collect();
-        left.sort_unstable();
+        unplaced.sort_unstable();
         let order = self.order();
-        // By place in the order, the operation from there on that ended first.
+        // For each position, the first-completed operation at or after it.
         let mut ends: Vec<(usize, usize)> = Vec::with_capacity(order.len());
-        for &(place, at) in order.iter().rev().filter(|(_, at)| !self.is_past_the_end(*at)) {
+        for &(position, at) in order.iter().rev().filter(|(_, at)| !self.is_past_the_end(*at)) {
             let first =
                 ends.last().map_or(at, |(_, known)| if timeline.end(*known) <= timeline.end(at) { *known } else { at });
-            ends.push((place, first));
+            ends.push((position, first));
         }
         ends.reverse();
-        self.holes(places).enumerate().find_map(|(count, index)| {
-            let (_, first) = ends[ends.partition_point(|(place, _)| *place <= 2 * index + 1)..].first()?;
-            let is_made = left.get(count).is_some_and(|begin| *begin <= timeline.end(*first));
-            let sentence = || {
+        self.holes(slots).enumerate().find_map(|(count, index)| {
+            let (_, first) = ends[ends.partition_point(|(position, _)| *position <= 2 * index + 1)..].first()?;
+            let is_filled = unplaced.get(count).is_some_and(|begin| *begin <= timeline.end(*first));
+            let message = || {
                 format!(
-                    "{} shows more than {index} records, but nobody can have appended the one at index {index}",
-                    timeline.who(*first)
+                    "{} observed more than {index} records, but no append can account for the one at index {index}",
+                    timeline.describe(*first)
                 )
             };
-            (!is_made).then(|| evidence(sentence(), &[*first]))
+            (!is_filled).then(|| evidence(message(), &[*first]))
         })
     }
 }
 
-fn evidence(sentence: String, operations: &[usize]) -> Evidence {
+fn evidence(message: String, operations: &[usize]) -> ViolationEvidence {
     let mut operations = operations.to_vec();
     operations.dedup();
-    Evidence { sentence, operations, explained_by: None }
+    ViolationEvidence { message, operations, explained_by: None }
 }

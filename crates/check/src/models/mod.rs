@@ -1,22 +1,24 @@
-//! Ready-made models: registers, queues, sets, counters, logs, locks and banks.
+//! Built-in models: registers, queues, sets, counters, logs, locks and banks.
 //!
-//! Each object has one file with its typed [`Model`](crate::Model), its fast checker, and its reader for events from a file.
-//! A fast checker decides the histories that tests usually produce; the search of [`crate::linearizability::model`] does the
-//! rest, within its budget. [`Set`] and [`PnCounter`] can also be checked for eventual consistency.
+//! Each data type has one module with its typed [`Model`](crate::Model), its specialized checker, and its parser for
+//! events from a file. The specialized checkers decide the histories that tests usually produce. The search in
+//! [`crate::linearizability::model`] handles the rest, within its budget. [`Set`] and [`PnCounter`] can also be checked
+//! for eventual consistency.
 //!
-//! Typed histories go to [`check`](crate::check). Events from a file go to a [`NamedModel`]: see [`MODELS`] and [`guess`].
+//! Check a typed history with [`check`](crate::check), and events from a file with a [`NamedModel`]. See [`MODELS`] and
+//! [`infer_model`].
 
 mod bank;
 mod counter;
-mod events;
 mod list_append;
 mod lock;
 mod log;
 mod mutex;
-mod order;
+mod named_model;
 mod per_key;
 mod queue;
 mod register;
+mod search;
 mod set;
 #[cfg(test)]
 mod tests;
@@ -24,19 +26,19 @@ mod timeline;
 pub(crate) mod typed;
 mod versioned_register;
 
-pub use bank::{Bank, BankAnswer, BankOp};
+pub use bank::{Bank, BankOp, BankResponse};
 pub use counter::{Counter, CounterOp, PnCounter, PnCounterOp};
-pub use events::{KeyFinding, NamedModel};
-pub use lock::{Lock, LockAnswer, LockOp, LockState};
-pub use log::{Log, LogAnswer, LogOp};
+pub use lock::{Lock, LockOp, LockResponse, LockState};
+pub use log::{Log, LogOp, LogResponse};
+pub use named_model::{KeyModelVerdict, NamedModel};
 pub use per_key::PerKey;
-pub use queue::{Queue, QueueAnswer, QueueOp};
+pub use queue::{Queue, QueueOp, QueueResponse};
 pub use register::{KeyValue, Register};
-pub use set::{Set, SetAnswer, SetOp};
+pub use set::{Set, SetOp, SetResponse};
 
 use crate::history::formats::RawHistory;
 
-/// The models for events from a file. Registers are not among them: see [`RawHistory::into_register`].
+/// The models for events from a file. For registers, use [`RawHistory::into_register`] instead.
 pub static MODELS: &[NamedModel] = &[
     versioned_register::MODEL,
     set::MODEL,
@@ -48,13 +50,17 @@ pub static MODELS: &[NamedModel] = &[
     list_append::MODEL,
 ];
 
-/// The model that the operations of a history leave no doubt about, but for its variants.
-pub fn guess(history: &RawHistory) -> Option<&'static NamedModel> {
+/// Infers the model from the operations of a history. Returns `None` unless exactly one model matches.
+///
+/// The history may still belong to a variant of the returned model, such as a semaphore instead of a mutex.
+pub fn infer_model(history: &RawHistory) -> Option<&'static NamedModel> {
     let operations = &history.operations;
-    let fits = |model: &&NamedModel| {
+    let is_match = |model: &&NamedModel| {
         let known = |f: &str| model.operations.contains(&f);
-        !operations.is_empty() && operations.iter().all(|operation| known(&operation.f)) && (model.is_sure)(operations)
+        !operations.is_empty()
+            && operations.iter().all(|operation| known(&operation.f))
+            && (model.is_unambiguous)(operations)
     };
-    let mut fitting = MODELS.iter().filter(fits);
-    fitting.next().filter(|_| fitting.next().is_none())
+    let mut matching = MODELS.iter().filter(is_match);
+    matching.next().filter(|_| matching.next().is_none())
 }

@@ -1,10 +1,12 @@
-//! One object for each key.
+//! A combinator that gives each key its own object.
 
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Finding, Invocation, Model, Times};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Invocation, Model, ModelVerdict, OperationTimes};
 
-/// One object of a kind for every key: `PerKey(Log)` is a service with many logs. An operation is the key
-/// and what to do there.
+/// A model with an independent instance of `M` for each key. For example, `PerKey(Log)` models a service with many
+/// logs.
+///
+/// An operation is a pair of a key and an operation of `M`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PerKey<M>(pub M);
 
@@ -21,12 +23,18 @@ impl<M: Model> Model for PerKey<M> {
         self.0.step(state, op, ret)
     }
 
-    fn steps(&self, state: &M::State, (_, op): &Self::Op, ret: Option<&M::Ret>, times: Times) -> Vec<M::State> {
+    fn steps(
+        &self,
+        state: &M::State,
+        (_, op): &Self::Op,
+        ret: Option<&M::Ret>,
+        times: OperationTimes,
+    ) -> Vec<M::State> {
         self.0.steps(state, op, ret, times)
     }
 
-    fn is_too_late(&self, state: &M::State, (_, op): &Self::Op, ret: &M::Ret) -> bool {
-        self.0.is_too_late(state, op, ret)
+    fn is_permanently_illegal(&self, state: &M::State, (_, op): &Self::Op, ret: &M::Ret) -> bool {
+        self.0.is_permanently_illegal(state, op, ret)
     }
 
     fn key(&self, (key, _): &Self::Op) -> u64 {
@@ -37,7 +45,7 @@ impl<M: Model> Model for PerKey<M> {
         self.0.is_read(op)
     }
 
-    fn fast_check(&self, history: &[Invocation<&Self::Op, &M::Ret>], budget: Budget) -> Option<Finding> {
-        self.0.fast_check(&history.iter().map(|call| call.with(&call.op.1, call.ret)).collect::<Vec<_>>(), budget)
+    fn fast_check(&self, history: &[Invocation<&Self::Op, &M::Ret>], budget: SearchBudget) -> Option<ModelVerdict> {
+        self.0.fast_check(&history.iter().map(|call| call.with_call(&call.op.1, call.ret)).collect::<Vec<_>>(), budget)
     }
 }

@@ -1,11 +1,11 @@
-//! Registers, one or many. Their fast checker is that of [`crate::linearizability`].
+//! Register and key-value models. They use [`crate::linearizability`] as their specialized checker.
 
-use crate::history::columns::{Call, Ending, LATEST_NS, Labels, NEVER_NS, Row};
-use crate::linearizability::model::{Finding, Invocation, Model};
-use crate::linearizability::{Budget, Options, Verdict, check_columns};
+use crate::history::columns::{CompletionType, LabelTable, MAX_TIME_NS, NEVER_NS, OperationRow, RegisterCall};
+use crate::linearizability::model::{Invocation, Model, ModelVerdict};
+use crate::linearizability::{CheckOptions, SearchBudget, Verdict, check_columns};
 use schism_trace::kv::{Op, Response, Value};
 
-/// The key-value store: get, put, delete and cas on keys, which are absent at first.
+/// A model of a key-value store with get, put, delete and cas. Keys are initially absent.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KeyValue;
 
@@ -19,14 +19,14 @@ impl Model for KeyValue {
     }
 
     fn step(&self, state: &Option<Value>, op: &Op, ret: Option<&Response>) -> Option<Option<Value>> {
-        let (after, answer) = match *op {
+        let (after, response) = match *op {
             Op::Get { .. } => (*state, Response::Value(*state)),
             Op::Put { value, .. } => (Some(value), Response::Done),
             Op::Delete { .. } => (None, Response::Done),
             Op::Cas { expected, new, .. } if expected == *state => (Some(new), Response::Swapped),
             Op::Cas { .. } => (*state, Response::Mismatch { found: *state }),
         };
-        ret.is_none_or(|ret| *ret == answer).then_some(after)
+        ret.is_none_or(|ret| *ret == response).then_some(after)
     }
 
     fn key(&self, op: &Op) -> u64 {
@@ -37,37 +37,48 @@ impl Model for KeyValue {
         !op.is_write()
     }
 
-    /// Only confirms: a violation is left to the search, which explains it in the same terms as for other objects.
-    fn fast_check(&self, history: &[Invocation<&Op, &Response>], budget: Budget) -> Option<Finding> {
+    /// Confirms only valid histories. Violations are left to the search, so that they are explained in the same way as
+    /// for other models.
+    fn fast_check(&self, history: &[Invocation<&Op, &Response>], budget: SearchBudget) -> Option<ModelVerdict> {
         let columns = (0..).zip(history).map(|(id, call)| row(id, call)).collect::<Option<_>>()?;
-        let report = check_columns(&columns, Options { budget, orders: false, jobs: 1 });
-        (report.verdict == Verdict::Linearizable).then_some(Finding::Holds)
+        let report = check_columns(&columns, CheckOptions { budget, record_linearizations: false, jobs: 1 });
+        (report.verdict == Verdict::Linearizable).then_some(ModelVerdict::Valid)
     }
 }
 
-/// `None` if the response does not fit the request, or a value is in the range that is reserved for labels.
-fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<Row> {
+/// Converts an invocation to a row. Returns `None` if the response does not match the request, or if a value is in the
+/// range reserved for labels.
+fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow> {
     let Invocation { client, op, ret, start_ns, end_ns } = *invocation;
-    let (call, greatest) = match (*op, ret) {
-        (Op::Get { .. }, None) => (Call::Get(None), None),
-        (Op::Get { .. }, Some(Response::Value(seen))) => (Call::Get(*seen), *seen),
-        (Op::Put { value, .. }, None | Some(Response::Done)) => (Call::Put(value), Some(value)),
-        (Op::Delete { .. }, None | Some(Response::Done)) => (Call::Delete, None),
+    let (call, max_value) = match (*op, ret) {
+        (Op::Get { .. }, None) => (RegisterCall::Get(None), None),
+        (Op::Get { .. }, Some(Response::Value(seen))) => (RegisterCall::Get(*seen), *seen),
+        (Op::Put { value, .. }, None | Some(Response::Done)) => (RegisterCall::Put(value), Some(value)),
+        (Op::Delete { .. }, None | Some(Response::Done)) => (RegisterCall::Delete, None),
         (Op::Cas { expected, new, .. }, None | Some(Response::Swapped)) => {
-            (Call::Cas { expected, new }, expected.max(Some(new)))
+            (RegisterCall::Cas { expected, new }, expected.max(Some(new)))
         }
         // A cas that did not match is a read.
         (Op::Cas { expected, .. }, Some(Response::Mismatch { found })) if *found != expected => {
-            (Call::Get(*found), *found)
+            (RegisterCall::Get(*found), *found)
         }
         _ => return None,
     };
-    let start_ns = start_ns.min(LATEST_NS);
-    let (ending, end_ns) = ret.map_or((Ending::Info, NEVER_NS), |_| (Ending::Ok, end_ns.clamp(start_ns, LATEST_NS)));
-    (greatest < Some(Labels::FIRST)).then_some(Row { id, client, key: 0, call, start_ns, end_ns, ending })
+    let start_ns = start_ns.min(MAX_TIME_NS);
+    let (completion, end_ns) =
+        ret.map_or((CompletionType::Info, NEVER_NS), |_| (CompletionType::Ok, end_ns.clamp(start_ns, MAX_TIME_NS)));
+    (max_value < Some(LabelTable::FIRST_ID)).then_some(OperationRow {
+        id,
+        client,
+        key: 0,
+        call,
+        start_ns,
+        end_ns,
+        completion,
+    })
 }
 
-/// One value that is read, written, deleted and swapped: a [`KeyValue`] store that ignores the keys of its operations.
+/// A model of a single register with get, put, delete and cas. Equivalent to a [`KeyValue`] that ignores keys.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Register;
 
@@ -88,7 +99,7 @@ impl Model for Register {
         KeyValue.is_read(op)
     }
 
-    fn fast_check(&self, history: &[Invocation<&Op, &Response>], budget: Budget) -> Option<Finding> {
+    fn fast_check(&self, history: &[Invocation<&Op, &Response>], budget: SearchBudget) -> Option<ModelVerdict> {
         KeyValue.fast_check(history, budget)
     }
 }

@@ -1,83 +1,86 @@
-//! A set that only grows: elements are added, and a read answers all of them.
+//! The grow-only set model: elements are added, and a read returns all of them.
 //!
-//! Where each element is added once, the answers fix the order: reads come by the size of what they saw, and an add comes
-//! right before the first read that saw it. So an order exists unless two reads each lack what the other saw, or two operations
-//! follow each other in time the other way round. That takes time in proportion to what was read (Abdulla et al., "Efficient
-//! Linearizability Monitoring", arXiv 2509.17795, has sets with single elements in their answers).
+//! If each element is added once, the responses determine the order: reads are ordered by size, and an add directly
+//! precedes the first read that observed it. A linearization therefore exists unless two reads each lack an element of
+//! the other, or the implied order contradicts real time. The check takes time linear in the amount of data read.
+//! (Abdulla et al., "Efficient Linearizability Monitoring", arXiv 2509.17795, cover sets whose queries return single
+//! elements.)
 //!
-//! Jepsen's `set` looks at the last read only, and `set-full` allows an element to appear late unless told that the set is
-//! linearizable. Elements that are added again are left to the search.
+//! By comparison, Jepsen's `set` checker examines only the last read, and `set-full` allows elements to appear late
+//! unless configured to require linearizability. Histories with repeated elements are left to the search.
 
-use super::events::{NamedModel, Object, only_acknowledged};
-use super::order::{self, Call};
-use super::timeline::{Timeline, Values};
-use crate::history::columns::Ending;
+use super::named_model::{KeyEvents, NamedModel, only_acknowledged};
+use super::search::{self, IndexedCall};
+use super::timeline::{Timeline, ValueInterner};
+use crate::history::columns::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Evidence, Finding, Invocation, Model};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use crate::sort::ColdSort;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A set to which elements are added; a read answers all of them, in any order.
+/// A model of a grow-only set. A read returns all elements in any order.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Set;
 
-/// What a [`Set`] is asked.
+/// A request to a [`Set`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SetOp {
-    /// Add an element. The check is fastest if each is added once.
+    /// Adds an element. Checking is fastest if all elements are distinct.
     Add(u64),
-    /// Tell all elements.
+    /// Reads all elements.
     Read,
 }
 
-/// What a [`Set`] answers.
+/// A response from a [`Set`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SetAnswer {
-    /// The element is in the set.
+pub enum SetResponse {
+    /// The element was added.
     Added,
-    /// All elements.
+    /// All elements, in any order.
     Elements(Vec<u64>),
 }
 
 impl Model for Set {
     type State = BTreeSet<u64>;
     type Op = SetOp;
-    type Ret = SetAnswer;
+    type Ret = SetResponse;
 
     fn initial(&self) -> BTreeSet<u64> {
         BTreeSet::new()
     }
 
-    fn step(&self, set: &BTreeSet<u64>, op: &SetOp, ret: Option<&SetAnswer>) -> Option<BTreeSet<u64>> {
+    fn step(&self, set: &BTreeSet<u64>, op: &SetOp, ret: Option<&SetResponse>) -> Option<BTreeSet<u64>> {
         let mut after = set.clone();
-        let fits = match (op, ret) {
-            (SetOp::Add(element), None | Some(SetAnswer::Added)) => {
+        let is_legal = match (op, ret) {
+            (SetOp::Add(element), None | Some(SetResponse::Added)) => {
                 after.insert(*element);
                 true
             }
             (SetOp::Read, None) => true,
-            (SetOp::Read, Some(SetAnswer::Elements(seen))) => {
+            (SetOp::Read, Some(SetResponse::Elements(seen))) => {
                 seen.len() == set.len() && seen.iter().copied().collect::<BTreeSet<u64>>() == *set
             }
             _ => false,
         };
-        fits.then_some(after)
+        is_legal.then_some(after)
     }
 
     fn is_read(&self, op: &SetOp) -> bool {
         matches!(op, SetOp::Read)
     }
 
-    fn fast_check(&self, history: &[Invocation<&SetOp, &SetAnswer>], budget: Budget) -> Option<Finding> {
+    fn fast_check(&self, history: &[Invocation<&SetOp, &SetResponse>], budget: SearchBudget) -> Option<ModelVerdict> {
         let timeline = Timeline::new(history);
-        let mut set = Observed::new(&timeline);
+        let mut set = SetHistory::new(&timeline);
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
-                (SetOp::Add(element), None | Some(SetAnswer::Added)) => set.adds.push((at, set.values.typed(*element))),
-                (SetOp::Read, Some(SetAnswer::Elements(seen))) => {
-                    let seen = seen.iter().map(|element| set.values.typed(*element)).collect();
+                (SetOp::Add(element), None | Some(SetResponse::Added)) => {
+                    set.adds.push((at, set.values.intern_u64(*element)))
+                }
+                (SetOp::Read, Some(SetResponse::Elements(seen))) => {
+                    let seen = seen.iter().map(|element| set.values.intern_u64(*element)).collect();
                     set.push_read(at, seen);
                 }
                 (SetOp::Read, None) => {}
@@ -89,42 +92,51 @@ impl Model for Set {
 }
 
 impl Set {
-    /// Checks eventual consistency, as Maelstrom's `g-set` does: a read has no element twice and none whose add had not begun,
-    /// and a final read has every element that was acknowledged. Returns the first violation of each of the two rules.
+    /// Checks eventual consistency, like Maelstrom's `g-set` workload.
     ///
-    /// `history` is in order of invocation. `final_reads` are the reads made after the replicas had time to
-    /// converge: each an index into `history`, with the name of the replica that answered.
+    /// No read may contain a duplicate, or an element whose add had not been invoked. Every final read must contain all
+    /// acknowledged elements. Returns the first violation of each rule.
+    ///
+    /// `history` must be in order of invocation. `final_reads` lists the reads made after the replicas had time to
+    /// converge, each as an index into `history` and the name of the replica that responded.
+    ///
+    /// # Panics
+    /// Panics if an index in `final_reads` is out of bounds.
     pub fn check_eventual(
         &self,
-        history: &[Invocation<SetOp, SetAnswer>],
+        history: &[Invocation<SetOp, SetResponse>],
         final_reads: &[(usize, String)],
-    ) -> Vec<Evidence> {
+    ) -> Vec<ViolationEvidence> {
         let timeline = Timeline::new(history);
         let added = |at: usize| if let SetOp::Add(element) = history[at].op { Some((element, at)) } else { None };
         let adds = || (0..history.len()).filter_map(added);
-        let seen = |at: usize| if let Some(SetAnswer::Elements(seen)) = &history[at].ret { &seen[..] } else { &[] };
-        // In reverse, so that the first add of an element is the one that is kept.
+        let seen = |at: usize| if let Some(SetResponse::Elements(seen)) = &history[at].ret { &seen[..] } else { &[] };
+        // Iterate in reverse so that the first add of each element wins.
         let first_adds: BTreeMap<u64, usize> = adds().rev().collect();
         let invented = (0..history.len()).find_map(|at| {
-            let mut once = BTreeSet::new();
+            let mut distinct = BTreeSet::new();
             seen(at).iter().find_map(|element| {
-                let is_added = first_adds.get(element).is_some_and(|add| timeline.begin(*add) < timeline.end(at));
-                let fault = match (once.insert(*element), is_added) {
-                    (false, _) => " twice in one answer",
-                    (true, false) => ", which nobody had added",
+                let is_added = first_adds.get(element).is_some_and(|add| timeline.start(*add) < timeline.end(at));
+                let anomaly = match (distinct.insert(*element), is_added) {
+                    (false, _) => " twice in one response",
+                    (true, false) => ", which had not been added",
                     (true, true) => return None,
                 };
-                Some(Evidence::new(format!("{} read {element}{fault}", timeline.answered(at)), &[at]))
+                Some(ViolationEvidence::new(
+                    format!("{} read {element}{anomaly}", timeline.describe_response(at)),
+                    &[at],
+                ))
             })
         });
         let lost = final_reads.iter().find_map(|(read, replica)| {
             let elements: BTreeSet<u64> = seen(*read).iter().copied().collect();
             let (element, add) = adds().find(|(element, at)| timeline.is_ok(*at) && !elements.contains(element))?;
-            let (writer, reader) = (timeline.answered(add), timeline.answered(*read));
-            let sentence = format!(
-                "{element} was acknowledged to {writer}, and the last read at {replica}, answered to {reader}, is without it"
+            let (writer, reader) = (timeline.describe_response(add), timeline.describe_response(*read));
+            let message = format!(
+                "{element} was acknowledged to {writer}, but is missing from the final read at {replica}, \
+                 returned to {reader}"
             );
-            Some(Evidence::new(sentence, &[add, *read]))
+            Some(ViolationEvidence::new(message, &[add, *read]))
         });
         invented.into_iter().chain(lost).collect()
     }
@@ -132,60 +144,71 @@ impl Set {
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "set",
-    object: "a set that only grows",
-    promise: "linearizable",
+    slot: "a grow-only set",
+    consistency: "linearizable",
     operations: &["add", "read"],
-    is_sure: |operations: &[RawOperation]| {
-        let mut reads = operations.iter().filter(|operation| &*operation.f == "read" && operation.ending == Ending::Ok);
-        let is_list = |read: &RawOperation| matches!(read.told, Edn::Vector(_) | Edn::Set(_));
+    is_unambiguous: |operations: &[RawOperation]| {
+        let mut reads =
+            operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
+        let is_list = |read: &RawOperation| matches!(read.result, Edn::Vector(_) | Edn::Set(_));
         operations.iter().any(|operation| &*operation.f == "add")
             && only_acknowledged(operations, "add")
             && reads.clone().next().is_some()
             && reads.all(is_list)
     },
-    judge,
+    check_events,
 };
 
-/// A read that was answered, with the numbers of the elements that it saw, ascending.
+/// An acknowledged read, with the sorted IDs of the elements that it observed.
 struct Read {
     at: usize,
     seen: Vec<u32>,
 }
 
-struct Observed<'a> {
+struct SetHistory<'a> {
     timeline: &'a Timeline<'a>,
-    values: Values,
-    /// Operation and element, without those that failed.
+    values: ValueInterner,
+    /// The adds that did not fail, as `(operation, element)`.
     adds: Vec<(usize, u32)>,
-    refused: BTreeMap<u32, usize>,
+    failed: BTreeMap<u32, usize>,
     reads: Vec<Read>,
 }
 
-fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    Ok(Observed::read(object)?.decide(budget))
+fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    Ok(SetHistory::from_events(events)?.decide(budget))
 }
 
-impl<'a> Observed<'a> {
-    fn new(timeline: &'a Timeline<'a>) -> Observed<'a> {
-        Observed { timeline, values: Values::default(), adds: Vec::new(), refused: BTreeMap::new(), reads: Vec::new() }
+impl<'a> SetHistory<'a> {
+    fn new(timeline: &'a Timeline<'a>) -> SetHistory<'a> {
+        SetHistory {
+            timeline,
+            values: ValueInterner::default(),
+            adds: Vec::new(),
+            failed: BTreeMap::new(),
+            reads: Vec::new(),
+        }
     }
 
-    fn read(object: &'a Object<'a>) -> Result<Observed<'a>, FormatError> {
-        let mut set = Observed::new(object);
-        for (at, operation) in object.operations.iter().enumerate() {
-            match (&*operation.f, operation.ending, &operation.told) {
-                ("add", Ending::Fail, _) => drop(set.refused.insert(set.values.number(operation.given()), at)),
-                ("add", _, _) => set.adds.push((at, set.values.number(operation.given()))),
-                (_, Ending::Ok, Edn::Vector(told) | Edn::Set(told)) => {
-                    let seen = told.iter().map(|element| set.values.number(element)).collect();
+    fn from_events(events: &'a KeyEvents<'a>) -> Result<SetHistory<'a>, FormatError> {
+        let mut set = SetHistory::new(events);
+        for (at, operation) in events.operations.iter().enumerate() {
+            match (&*operation.f, operation.completion, &operation.result) {
+                ("add", CompletionType::Fail, _) => {
+                    drop(set.failed.insert(set.values.intern_edn(operation.update_value()), at))
+                }
+                ("add", _, _) => set.adds.push((at, set.values.intern_edn(operation.update_value()))),
+                (_, CompletionType::Ok, Edn::Vector(result) | Edn::Set(result)) => {
+                    let seen = result.iter().map(|element| set.values.intern_edn(element)).collect();
                     set.push_read(at, seen);
                 }
-                (_, Ending::Ok, Edn::Nil) => set.push_read(at, Vec::new()),
-                (_, Ending::Ok, other) => {
-                    return object
-                        .refuse(at, format!("a read of a set answers a list of elements, not {}", other.spelt()));
+                (_, CompletionType::Ok, Edn::Nil) => set.push_read(at, Vec::new()),
+                (_, CompletionType::Ok, other) => {
+                    return events.reject(
+                        at,
+                        format!("expected a set read to return a list of elements, found {}", other.to_edn_string()),
+                    );
                 }
-                (_, Ending::Fail | Ending::Info, _) => {}
+                (_, CompletionType::Fail | CompletionType::Info, _) => {}
             }
         }
         Ok(set)
@@ -196,30 +219,34 @@ impl<'a> Observed<'a> {
         self.reads.push(Read { at, seen });
     }
 
-    fn decide(&self, budget: Budget) -> Finding {
+    fn decide(&self, budget: SearchBudget) -> ModelVerdict {
         if self.reads.is_empty() {
-            return Finding::Undecided("the set was never read".to_owned());
+            return ModelVerdict::Inconclusive("the set was never read".to_owned());
         }
         if let Some(evidence) = self.duplicate() {
-            return Finding::Broken(vec![evidence]);
+            return ModelVerdict::Invalid(vec![evidence]);
         }
         let added: BTreeMap<u32, usize> = self.adds.iter().map(|(at, element)| (*element, *at)).collect();
         let repeated = added.len() < self.adds.len();
-        match self.stranger(&added).or_else(|| if repeated { None } else { self.disorder(&added) }) {
-            Some(evidence) => Finding::Broken(vec![Evidence { explained_by: self.at_last(&added), ..evidence }]),
+        match self.find_unexpected(&added).or_else(|| if repeated { None } else { self.order_violation(&added) }) {
+            Some(evidence) => {
+                ModelVerdict::Invalid(vec![ViolationEvidence { explained_by: self.weaker_model(&added), ..evidence }])
+            }
             None if repeated => self.search(budget),
-            None => Finding::Holds,
+            None => ModelVerdict::Valid,
         }
     }
 
-    /// A read that has an element twice.
-    fn duplicate(&self) -> Option<Evidence> {
+    /// Finds a read that contains an element twice.
+    fn duplicate(&self) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let twice = read.seen.windows(2).find(|pair| pair[0] == pair[1])?[0];
-            let sentence = format!("{} read {} twice in one answer", self.timeline.who(read.at), self.name(twice));
+            let message =
+                format!("{} read {} twice in one response", self.timeline.describe(read.at), self.name(twice));
             let is_bag = self.adds.iter().filter(|(_, element)| *element == twice).count() > 1;
-            let explained_by = is_bag.then(|| "a bag, which has an element as often as it was added".to_owned());
-            Some(Evidence { sentence, operations: vec![read.at], explained_by })
+            let explained_by =
+                is_bag.then(|| "a multiset, which contains an element as often as it was added".to_owned());
+            Some(ViolationEvidence { message, operations: vec![read.at], explained_by })
         })
     }
 
@@ -227,65 +254,62 @@ impl<'a> Observed<'a> {
         self.values.name(element)
     }
 
-    /// An element that was read and that nobody can have added.
-    fn stranger(&self, added: &BTreeMap<u32, usize>) -> Option<Evidence> {
+    /// Finds an element that was read but never successfully added.
+    fn find_unexpected(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let element = read.seen.iter().find(|element| !added.contains_key(element))?;
-            let (who, name) = (self.timeline.who(read.at), self.name(*element));
-            let (sentence, operations) = match self.refused.get(element) {
+            let (client, name) = (self.timeline.describe(read.at), self.name(*element));
+            let (message, operations) = match self.failed.get(element) {
                 Some(at) => {
-                    let refused = self.timeline.who(*at);
-                    (
-                        format!("{who} read {name}, but {refused}, who was to add it, was told that this failed"),
-                        vec![*at, read.at],
-                    )
+                    let failed = self.timeline.describe(*at);
+                    (format!("{client} read {name}, but its add by {failed} had failed"), vec![*at, read.at])
                 }
-                None => (format!("{who} read {name}, which nobody ever added"), vec![read.at]),
+                None => (format!("{client} read {name}, which was never added"), vec![read.at]),
             };
-            Some(Evidence::new(sentence, &operations))
+            Some(ViolationEvidence::new(message, &operations))
         })
     }
 
-    /// Two operations that the answers put in one order, and time in the other.
-    fn disorder(&self, added: &BTreeMap<u32, usize>) -> Option<Evidence> {
+    /// Finds two operations whose implied order contradicts their real-time order.
+    fn order_violation(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
         reads.cold_sort_by_key(|read| read.seen.len());
-        if let Some(pair) = reads.windows(2).find(|pair| kinds(&pair[1].seen, &pair[0].seen).is_some()) {
+        if let Some(pair) = reads.windows(2).find(|pair| first_missing(&pair[1].seen, &pair[0].seen).is_some()) {
             return Some(self.forked(pair[0], pair[1]));
         }
-        // Which read saw each element first. Reads that saw the same have one place, the first one's.
+        // The position of the first read that observed each element. Equal reads share the position of the first.
         let mut first_seen: Vec<usize> = vec![usize::MAX; self.values.names.len()];
         let mut order: Vec<(usize, bool, usize)> = Vec::new();
-        let mut place = 0;
+        let mut position = 0;
         for (at, read) in reads.iter().enumerate() {
             if at > 0 && reads[at - 1].seen.len() < read.seen.len() {
-                place = at;
+                position = at;
             }
-            order.push((place, true, read.at));
-            if place == at {
+            order.push((position, true, read.at));
+            if position == at {
                 let is_new = |element: &&u32| first_seen[**element as usize] == usize::MAX;
                 let new: Vec<u32> = read.seen.iter().filter(is_new).copied().collect();
-                new.iter().for_each(|element| first_seen[*element as usize] = place);
+                new.iter().for_each(|element| first_seen[*element as usize] = position);
             }
         }
         for (element, at) in added {
-            let place = first_seen[*element as usize];
-            // What nobody saw and nobody acknowledged need not have happened.
-            if place < usize::MAX || self.timeline.end(*at) < u64::MAX {
-                order.push((place, false, *at));
+            let position = first_seen[*element as usize];
+            // An add that was neither observed nor acknowledged need not have taken effect.
+            if position < usize::MAX || self.timeline.end(*at) < u64::MAX {
+                order.push((position, false, *at));
             }
         }
         order.cold_sort();
-        // Of all operations in earlier places, the one that began last.
+        // The last-invoked operation among all earlier positions.
         let (mut last, mut waiting): (Option<usize>, Option<usize>) = (None, None);
-        let later = |one: Option<usize>, at: usize| {
-            one.filter(|one| self.timeline.begin(*one) >= self.timeline.begin(at)).or(Some(at))
+        let later = |current: Option<usize>, at: usize| {
+            current.filter(|current| self.timeline.start(*current) >= self.timeline.start(at)).or(Some(at))
         };
-        for (index, &(place, is_read, at)) in order.iter().enumerate() {
-            if index > 0 && (order[index - 1].0, order[index - 1].1) != (place, is_read) {
+        for (index, &(position, is_read, at)) in order.iter().enumerate() {
+            if index > 0 && (order[index - 1].0, order[index - 1].1) != (position, is_read) {
                 last = waiting;
             }
-            if let Some(before) = last.filter(|before| self.timeline.end(at) < self.timeline.begin(*before)) {
+            if let Some(before) = last.filter(|before| self.timeline.end(at) < self.timeline.start(*before)) {
                 return Some(self.reversed(before, at, &reads));
             }
             waiting = later(waiting, at);
@@ -293,92 +317,102 @@ impl<'a> Observed<'a> {
         None
     }
 
-    fn forked(&self, one: &Read, other: &Read) -> Evidence {
-        let (theirs, ours) = (kinds(&other.seen, &one.seen), kinds(&one.seen, &other.seen));
-        let name = |element: Option<u32>| self.name(element.expect("neither has all that the other has"));
-        let (one_who, other_who) = (self.timeline.who(one.at), self.timeline.who(other.at));
-        let sentence = format!(
-            "{one_who} read {} but not {}, and {other_who} read {} but not {}: one of the two was there first",
-            name(theirs),
-            name(ours),
-            name(ours),
-            name(theirs)
+    fn forked(&self, first: &Read, second: &Read) -> ViolationEvidence {
+        let (only_first, only_second) =
+            (first_missing(&second.seen, &first.seen), first_missing(&first.seen, &second.seen));
+        let name = |element: Option<u32>| self.name(element.expect("neither read should be a subset of the other"));
+        let (first_client, second_client) = (self.timeline.describe(first.at), self.timeline.describe(second.at));
+        let message = format!(
+            "{first_client} read {} but not {}, and {second_client} read {} but not {}, although one of the two must have \
+             been added first",
+            name(only_first),
+            name(only_second),
+            name(only_second),
+            name(only_first)
         );
-        Evidence::new(sentence, &[one.at, other.at])
+        ViolationEvidence::new(message, &[first.at, second.at])
     }
 
-    /// The answers put `before` first, but it began only after `after` had ended.
-    fn reversed(&self, before: usize, after: usize, reads: &[&Read]) -> Evidence {
-        let who = |at: usize| self.timeline.who(at);
+    /// Describes a violation in which the responses order `before` first, although it was invoked after `after`
+    /// completed.
+    fn reversed(&self, before: usize, after: usize, reads: &[&Read]) -> ViolationEvidence {
+        let client = |at: usize| self.timeline.describe(at);
         let read = |at: usize| reads.iter().find(|read| read.at == at).copied();
         let lost = |name: &str, element: u32| {
             let is_seen = reads.last().is_some_and(|read| read.seen.binary_search(&element).is_ok());
-            if is_seen { String::new() } else { format!("{name} is lost: ") }
+            if is_seen { String::new() } else { format!("{name} was lost: ") }
         };
-        let element = |at: usize| self.adds.iter().find(|add| add.0 == at).map(|add| add.1).expect("it is an add");
-        let (sentence, operations) = match (read(before), read(after)) {
+        let element = |at: usize| {
+            self.adds.iter().find(|add| add.0 == at).map(|add| add.1).expect("the operation should be an add")
+        };
+        let (message, operations) = match (read(before), read(after)) {
             (Some(stale), Some(fresh)) => {
-                let name = self.name(kinds(&stale.seen, &fresh.seen).expect("it saw less"));
-                let sentence = format!("{} read without {name}, which {} had read before", who(before), who(after));
-                (sentence, vec![after, before])
+                let name =
+                    self.name(first_missing(&stale.seen, &fresh.seen).expect("the stale read should lack an element"));
+                let message =
+                    format!("{} did not see {name}, which {} had read earlier", client(before), client(after));
+                (message, vec![after, before])
             }
             (Some(_), None) => {
                 let name = self.name(element(after));
                 let lost = lost(name, element(after));
-                let sentence =
-                    format!("{lost}{} read without {name}, which {} had added before", who(before), who(after));
-                (sentence, vec![after, before])
+                let message =
+                    format!("{lost}{} did not see {name}, which {} had added earlier", client(before), client(after));
+                (message, vec![after, before])
             }
             (None, Some(_)) => {
                 let name = self.name(element(before));
-                (format!("{} had read {name} before {} began to add it", who(after), who(before)), vec![after, before])
+                (
+                    format!("{} had read {name} before {} started to add it", client(after), client(before)),
+                    vec![after, before],
+                )
             }
             (None, None) => {
                 let (old, new) = (element(after), element(before));
                 let has =
                     |read: &&&Read| read.seen.binary_search(&new).is_ok() && read.seen.binary_search(&old).is_err();
-                let between = reads.iter().find(has).expect("a read tells them apart").at;
-                let sentence = format!(
-                    "{} had added {} when {} began to add {}, but {} read the second without the first",
-                    who(after),
+                let between = reads.iter().find(has).expect("some read should separate the two adds").at;
+                let message = format!(
+                    "{} had added {} before {} started to add {}, but {} read the second without the first",
+                    client(after),
                     self.name(old),
-                    who(before),
+                    client(before),
                     self.name(new),
-                    who(between)
+                    client(between)
                 );
-                (sentence, vec![after, before, between])
+                (message, vec![after, before, between])
             }
         };
-        Evidence::new(sentence, &operations)
+        ViolationEvidence::new(message, &operations)
     }
 
-    /// What Jepsen's `set` asks for: the last read has all that was acknowledged, and nothing that nobody tried to add.
-    fn at_last(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
+    /// Describes Jepsen's `set` model if the history satisfies it: the last read contains every acknowledged element
+    /// and only attempted ones.
+    fn weaker_model(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
         let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.at))?;
         let acknowledged = self.adds.iter().filter(|(at, _)| self.timeline.is_ok(*at));
-        let is_whole = acknowledged.clone().all(|(_, element)| last.seen.binary_search(element).is_ok());
-        let holds = is_whole && last.seen.iter().all(|element| added.contains_key(element));
-        holds
-            .then(|| "a set that may show elements late: nothing is missing in the last read (Jepsen's set)".to_owned())
+        let is_complete = acknowledged.clone().all(|(_, element)| last.seen.binary_search(element).is_ok());
+        let holds = is_complete && last.seen.iter().all(|element| added.contains_key(element));
+        holds.then(|| "an eventually consistent set: nothing is missing in the last read (Jepsen's set)".to_owned())
     }
 
-    fn search(&self, budget: Budget) -> Finding {
-        let add = |&(at, element): &(usize, u32)| Call {
+    fn search(&self, budget: SearchBudget) -> ModelVerdict {
+        let add = |&(at, element): &(usize, u32)| IndexedCall {
             at,
             op: SetOp::Add(element.into()),
-            ret: self.timeline.is_ok(at).then_some(SetAnswer::Added),
+            ret: self.timeline.is_ok(at).then_some(SetResponse::Added),
         };
         let read = |read: &Read| {
             let seen = read.seen.iter().copied().map(u64::from).collect();
-            Call { at: read.at, op: SetOp::Read, ret: Some(SetAnswer::Elements(seen)) }
+            IndexedCall { at: read.at, op: SetOp::Read, ret: Some(SetResponse::Elements(seen)) }
         };
         let calls: Vec<_> = self.adds.iter().map(add).chain(self.reads.iter().map(read)).collect();
-        order::judge(&Set, self.timeline, &calls, budget)
+        search::check_calls(&Set, self.timeline, &calls, budget)
     }
 }
 
-/// An element of `other` that `seen` has not. Both are ascending.
-fn kinds(seen: &[u32], other: &[u32]) -> Option<u32> {
+/// Returns an element of `other` that is not in `seen`. Both slices must be sorted.
+fn first_missing(seen: &[u32], other: &[u32]) -> Option<u32> {
     let mut seen = seen.iter().peekable();
     other.iter().copied().find(|element| {
         while seen.next_if(|known| *known < element).is_some() {}
@@ -386,8 +420,8 @@ fn kinds(seen: &[u32], other: &[u32]) -> Option<u32> {
     })
 }
 
-/// The same by search alone.
+/// Checks the events using only the search.
 #[cfg(test)]
-pub(super) fn searched(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    Ok(Observed::read(object)?.search(budget))
+pub(super) fn check_by_search(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    Ok(SetHistory::from_events(events)?.search(budget))
 }

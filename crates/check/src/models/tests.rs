@@ -1,61 +1,73 @@
-//! The fast algorithms against the search, on thousands of small histories: sound ones, and ones with a wrong answer.
+//! Differential tests of the specialized checkers against the search, on thousands of small valid and corrupted
+//! histories.
 
 mod cases;
 mod typed;
 
-use super::events::Object;
+use super::named_model::KeyEvents;
 use super::*;
-use crate::history::columns::{Ending, NEVER_NS};
+use crate::history::columns::{CompletionType, NEVER_NS};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::{Budget, Finding};
+use crate::{ModelVerdict, SearchBudget};
 use rand::RngExt;
-use schism_trace::rng::{self, Stream, seeds::Seeds};
+use schism_trace::rng::{self, Stream, seeds::SeedRange};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-type Judge = fn(&Object, Budget) -> Result<Finding, FormatError>;
+type Checker = fn(&KeyEvents, SearchBudget) -> Result<ModelVerdict, FormatError>;
 
-/// An object that answers at one instant.
-trait Real {
-    /// A request, which is not too often the same.
-    fn ask(&mut self, random: &mut Stream) -> (&'static str, Edn);
-    /// Its answer.
-    fn tell(&mut self, f: &str, asked: &Edn) -> Edn;
+/// A sequential implementation of an object.
+trait Implementation {
+    /// Generates a request, with few repeats.
+    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn);
+    /// Executes a request and returns its response.
+    fn respond(&mut self, f: &str, argument: &Edn) -> Edn;
 }
 
-/// A history in which each operation took effect at one instant between its beginning and its end. In half of all histories
-/// another value replaces an answer.
-fn drawn(real: &mut dyn Real, seed: u64) -> RawHistory {
+/// Generates a history in which each operation takes effect at one instant within its interval. In half of the
+/// histories, one response is replaced with another.
+fn random_history(implementation: &mut dyn Implementation, seed: u64) -> RawHistory {
     let mut random = rng::stream(seed, "models");
     let mut history = RawHistory::default();
     for at in 0..random.random_range(2..10u64) {
-        let (f, asked) = real.ask(&mut random);
-        let ending = match random.random_range(0..10) {
-            0 => Ending::Info,
-            1 => Ending::Fail,
-            _ => Ending::Ok,
+        let (f, argument) = implementation.request(&mut random);
+        let completion = match random.random_range(0..10) {
+            0 => CompletionType::Info,
+            1 => CompletionType::Fail,
+            _ => CompletionType::Ok,
         };
-        let happened = ending == Ending::Ok || ending == Ending::Info && random.random();
-        let told = if happened { real.tell(f, &asked) } else { Edn::Nil };
-        let told = if ending == Ending::Ok { told } else { Edn::Nil };
+        let happened = completion == CompletionType::Ok || completion == CompletionType::Info && random.random();
+        let result = if happened { implementation.respond(f, &argument) } else { Edn::Nil };
+        let result = if completion == CompletionType::Ok { result } else { Edn::Nil };
         let instant_ns = 10 * at + 100;
-        // Some take much longer than others.
+        // Some operations take much longer than others.
         let longest = if random.random_range(0..4) == 0 { 100 } else { 8 };
         let (before, after) = (random.random_range(0..longest), random.random_range(0..longest));
         let (start_ns, end_ns) = (instant_ns - before, instant_ns + after);
-        let end_ns = if ending == Ending::Info { NEVER_NS } else { end_ns };
+        let end_ns = if completion == CompletionType::Info { NEVER_NS } else { end_ns };
         let f = Arc::from(f);
         let (line, process) = (at as usize + 1, at as u32);
-        history.operations.push(RawOperation { line, process, f, key: None, asked, told, ending, start_ns, end_ns });
+        history.operations.push(RawOperation {
+            line,
+            process,
+            f,
+            key: None,
+            argument,
+            result,
+            completion,
+            start_ns,
+            end_ns,
+        });
     }
-    let tells =
-        |operation: &RawOperation| operation.ending == Ending::Ok && !matches!(&*operation.f, "add" | "enqueue");
+    let returns_value = |operation: &RawOperation| {
+        operation.completion == CompletionType::Ok && !matches!(&*operation.f, "add" | "enqueue")
+    };
     for _ in 0..if random.random() { 9 } else { 0 } {
         let count = history.operations.len();
         let from = history.operations[random.random_range(0..count)].clone();
         let to = &mut history.operations[random.random_range(0..count)];
-        if tells(&from) && tells(to) && from.f == to.f && from.told != to.told {
-            to.told = from.told;
+        if returns_value(&from) && returns_value(to) && from.f == to.f && from.result != to.result {
+            to.result = from.result;
             break;
         }
     }
@@ -63,37 +75,42 @@ fn drawn(real: &mut dyn Real, seed: u64) -> RawHistory {
     history
 }
 
-/// Judges drawn histories twice. Both judges must agree, and find enough that is right and enough that is wrong.
-fn agree(real: fn(u64) -> Box<dyn Real>, fast: Judge, slow: Judge) {
-    let seeds = Seeds::from_environment(4_000).unwrap();
-    let mut found = [0; 2];
+/// Asserts that both checkers agree on random histories, and that enough of the histories are valid and invalid.
+fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>, fast: Checker, slow: Checker) {
+    let seeds = SeedRange::from_env(4_000).unwrap();
+    let mut counts = [0; 2];
     for seed in seeds.iter() {
-        let history = drawn(&mut *real(seed), seed);
+        let history = random_history(&mut *new_implementation(seed), seed);
         let operations = history.operations.iter().collect();
-        let object = Object::new(operations, &history);
-        let judged = |judge: Judge| match judge(&object, Budget::default()).unwrap() {
-            Finding::Holds => Some(true),
-            Finding::Broken(_) => Some(false),
-            Finding::Undecided(_) => None,
+        let events = KeyEvents::new(operations, &history);
+        let run = |checker: Checker| match checker(&events, SearchBudget::default()).unwrap() {
+            ModelVerdict::Valid => Some(true),
+            ModelVerdict::Invalid(_) => Some(false),
+            ModelVerdict::Inconclusive(_) => None,
         };
-        let (Some(answer), Some(searched)) = (judged(fast), judged(slow)) else { continue };
-        assert_eq!(answer, searched, "seed {seed}: {:?} {history:#?}", fast(&object, Budget::default()));
-        found[usize::from(answer)] += 1;
+        let (Some(fast_verdict), Some(search_verdict)) = (run(fast), run(slow)) else { continue };
+        assert_eq!(
+            fast_verdict,
+            search_verdict,
+            "seed {seed}: {:?} {history:#?}",
+            fast(&events, SearchBudget::default())
+        );
+        counts[usize::from(fast_verdict)] += 1;
     }
     let enough = seeds.count() / 40;
-    assert!(seeds.count() == 1 || found.iter().all(|count| *count > enough), "{found:?}");
+    assert!(seeds.count() == 1 || counts.iter().all(|count| *count > enough), "{counts:?}");
 }
 
-/// With `repeats`, the same values are enqueued again. If it lies, drains have what is newest first.
+/// A queue. With `repeats`, values are enqueued more than once. With `is_buggy`, drains return the newest item first.
 struct Fifo {
-    holds: VecDeque<Edn>,
+    items: VecDeque<Edn>,
     next: i64,
     repeats: bool,
-    lies: bool,
+    is_buggy: bool,
 }
 
-impl Real for Fifo {
-    fn ask(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+impl Implementation for Fifo {
+    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
         self.next += 1;
         match random.random_range(0..20) {
             0..11 => ("enqueue", Edn::Integer(if self.repeats { self.next % 3 } else { self.next })),
@@ -102,116 +119,131 @@ impl Real for Fifo {
         }
     }
 
-    fn tell(&mut self, f: &str, asked: &Edn) -> Edn {
+    fn respond(&mut self, f: &str, argument: &Edn) -> Edn {
         match f {
-            "enqueue" => self.holds.push_back(asked.clone()),
-            "dequeue" => return self.holds.pop_front().unwrap_or_default(),
-            _ if self.lies => return Edn::Vector(self.holds.drain(..).rev().collect()),
-            _ => return Edn::Vector(self.holds.drain(..).collect()),
+            "enqueue" => self.items.push_back(argument.clone()),
+            "dequeue" => return self.items.pop_front().unwrap_or_default(),
+            _ if self.is_buggy => return Edn::Vector(self.items.drain(..).rev().collect()),
+            _ => return Edn::Vector(self.items.drain(..).collect()),
         }
-        asked.clone()
+        argument.clone()
     }
 }
 
-/// Longer than any search would get through.
+/// The history is far too long for the search.
 #[test]
-fn a_long_queue_needs_no_search() {
-    let mut real = Fifo { holds: VecDeque::new(), next: 0, repeats: false, lies: false };
+fn long_queue_history_needs_no_search() {
+    let mut fifo = Fifo { items: VecDeque::new(), next: 0, repeats: false, is_buggy: false };
     let mut random = rng::stream(0, "models");
     let mut history = RawHistory::default();
     for at in 0..100_000 {
-        let (f, asked) = real.ask(&mut random);
-        let told = real.tell(f, &asked);
+        let (f, argument) = fifo.request(&mut random);
+        let result = fifo.respond(f, &argument);
         let (start_ns, end_ns) = (10 * at, 10 * at + random.random_range(0..100));
-        let (f, ending, line, process) = (Arc::from(f), Ending::Ok, at as usize + 1, at as u32 % 10);
-        history.operations.push(RawOperation { line, process, f, key: None, asked, told, ending, start_ns, end_ns });
+        let (f, completion, line, process) = (Arc::from(f), CompletionType::Ok, at as usize + 1, at as u32 % 10);
+        history.operations.push(RawOperation {
+            line,
+            process,
+            f,
+            key: None,
+            argument,
+            result,
+            completion,
+            start_ns,
+            end_ns,
+        });
     }
-    let budget = Budget { steps: 0, memory_bytes: 0 };
-    assert_eq!(queue::MODEL.judge(&history, budget).unwrap()[0].finding, Finding::Holds);
-    // The last value that came out comes out again.
+    let budget = SearchBudget { steps: 0, memory_bytes: 0 };
+    assert_eq!(queue::MODEL.check(&history, budget).unwrap()[0].verdict, ModelVerdict::Valid);
+    // Make the first dequeue return the same value as the last.
     let last =
-        history.operations.iter().rposition(|operation| &*operation.f == "dequeue" && operation.told != Edn::Nil);
-    let again = history.operations[last.unwrap()].told.clone();
-    history.operations.iter_mut().find(|operation| &*operation.f == "dequeue").unwrap().told = again;
-    assert!(matches!(&queue::MODEL.judge(&history, budget).unwrap()[0].finding, Finding::Broken(_)));
+        history.operations.iter().rposition(|operation| &*operation.f == "dequeue" && operation.result != Edn::Nil);
+    let duplicate = history.operations[last.unwrap()].result.clone();
+    history.operations.iter_mut().find(|operation| &*operation.f == "dequeue").unwrap().result = duplicate;
+    assert!(matches!(&queue::MODEL.check(&history, budget).unwrap()[0].verdict, ModelVerdict::Invalid(_)));
 }
 
 #[test]
-fn queues_are_judged_as_by_search() {
-    let queue = |seed| -> Box<dyn Real> {
-        Box::new(Fifo { holds: VecDeque::new(), next: 0, repeats: seed % 8 == 0, lies: seed % 3 == 0 })
+fn queue_checker_matches_search() {
+    let queue = |seed| -> Box<dyn Implementation> {
+        Box::new(Fifo { items: VecDeque::new(), next: 0, repeats: seed % 8 == 0, is_buggy: seed % 3 == 0 })
     };
-    agree(queue, queue::MODEL.judge, queue::searched);
+    assert_checkers_agree(queue, queue::MODEL.check_events, queue::check_by_search);
 }
 
-struct Growing {
-    holds: Vec<Edn>,
+struct GrowOnlySet {
+    elements: Vec<Edn>,
     next: i64,
     repeats: bool,
 }
 
-impl Real for Growing {
-    fn ask(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+impl Implementation for GrowOnlySet {
+    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
         self.next += 1;
         let element = Edn::Integer(if self.repeats { self.next % 3 } else { self.next });
         if random.random() { ("add", element) } else { ("read", Edn::Nil) }
     }
 
-    fn tell(&mut self, f: &str, asked: &Edn) -> Edn {
+    fn respond(&mut self, f: &str, argument: &Edn) -> Edn {
         if f == "read" {
-            return Edn::Set(self.holds.clone());
+            return Edn::Set(self.elements.clone());
         }
-        if !self.holds.contains(asked) {
-            self.holds.push(asked.clone());
+        if !self.elements.contains(argument) {
+            self.elements.push(argument.clone());
         }
-        asked.clone()
+        argument.clone()
     }
 }
 
 #[test]
-fn sets_are_judged_as_by_search() {
-    let set = |seed| -> Box<dyn Real> { Box::new(Growing { holds: Vec::new(), next: 0, repeats: seed % 8 == 0 }) };
-    agree(set, set::MODEL.judge, set::searched);
+fn set_checker_matches_search() {
+    let set = |seed| -> Box<dyn Implementation> {
+        Box::new(GrowOnlySet { elements: Vec::new(), next: 0, repeats: seed % 8 == 0 })
+    };
+    assert_checkers_agree(set, set::MODEL.check_events, set::check_by_search);
 }
 
-/// Adds up to `most` at a time. If it lies, a read may lack the last add. An add may answer the sum.
-struct Sum {
-    holds: i64,
-    most: i64,
-    lies: bool,
-    tells: bool,
+/// A counter that adds up to `max_amount` at a time. With `is_buggy`, a read may be one too low. With `returns_totals`,
+/// an add returns the total.
+struct TestCounter {
+    total: i64,
+    max_amount: i64,
+    is_buggy: bool,
+    returns_totals: bool,
     reads: i64,
 }
 
-impl Real for Sum {
-    fn ask(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+impl Implementation for TestCounter {
+    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
         match random.random_range(0..2) {
-            0 => ("add", Edn::Integer(if self.most == 1 { 1 } else { random.random_range(-1..=self.most) })),
+            0 => {
+                ("add", Edn::Integer(if self.max_amount == 1 { 1 } else { random.random_range(-1..=self.max_amount) }))
+            }
             _ => ("read", Edn::Nil),
         }
     }
 
-    fn tell(&mut self, f: &str, asked: &Edn) -> Edn {
-        match asked {
+    fn respond(&mut self, f: &str, argument: &Edn) -> Edn {
+        match argument {
             Edn::Integer(delta) if f == "add" => {
-                self.holds += delta;
-                if self.tells { Edn::Integer(self.holds) } else { asked.clone() }
+                self.total += delta;
+                if self.returns_totals { Edn::Integer(self.total) } else { argument.clone() }
             }
             _ => {
                 self.reads += 1;
-                Edn::Integer(self.holds - i64::from(self.lies && self.reads % 2 == 0 && self.holds > 0))
+                Edn::Integer(self.total - i64::from(self.is_buggy && self.reads % 2 == 0 && self.total > 0))
             }
         }
     }
 }
 
 #[test]
-fn counters_are_judged_as_by_search() {
-    let counter = |seed| -> Box<dyn Real> {
-        let most = if seed % 8 == 0 { 3 } else { 1 };
-        Box::new(Sum { holds: 0, most, lies: seed % 3 == 0, tells: seed % 5 == 0, reads: 0 })
+fn counter_checker_matches_search() {
+    let counter = |seed| -> Box<dyn Implementation> {
+        let max_amount = if seed % 8 == 0 { 3 } else { 1 };
+        Box::new(TestCounter { total: 0, max_amount, is_buggy: seed % 3 == 0, returns_totals: seed % 5 == 0, reads: 0 })
     };
-    agree(counter, counter::MODEL.judge, counter::searched);
+    assert_checkers_agree(counter, counter::MODEL.check_events, counter::check_by_search);
 }
 
 #[derive(Default)]
@@ -220,8 +252,8 @@ struct Versioned {
     value: Edn,
 }
 
-impl Real for Versioned {
-    fn ask(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+impl Implementation for Versioned {
+    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
         let value = Edn::Integer(random.random_range(0..3));
         match random.random_range(0..4) {
             0 => ("write", Edn::Vector(vec![Edn::Nil, value])),
@@ -230,13 +262,13 @@ impl Real for Versioned {
         }
     }
 
-    fn tell(&mut self, f: &str, asked: &Edn) -> Edn {
-        let Edn::Vector(pair) = asked else { unreachable!("every request is a pair") };
+    fn respond(&mut self, f: &str, argument: &Edn) -> Edn {
+        let Edn::Vector(pair) = argument else { unreachable!("every request is a pair") };
         self.version += i64::from(f != "read");
         match (f, &pair[1]) {
             ("write", value) => self.value = value.clone(),
             ("cas", Edn::Vector(swap)) => self.value = swap[1].clone(),
-            _ if self.version == 0 => return asked.clone(),
+            _ if self.version == 0 => return argument.clone(),
             _ => return Edn::Vector(vec![Edn::Integer(self.version), self.value.clone()]),
         }
         Edn::Vector(vec![Edn::Integer(self.version), pair[1].clone()])
@@ -244,7 +276,7 @@ impl Real for Versioned {
 }
 
 #[test]
-fn registers_with_versions_are_judged_as_by_search() {
-    let register = |_| -> Box<dyn Real> { Box::<Versioned>::default() };
-    agree(register, versioned_register::MODEL.judge, versioned_register::searched);
+fn versioned_register_checker_matches_search() {
+    let register = |_| -> Box<dyn Implementation> { Box::<Versioned>::default() };
+    assert_checkers_agree(register, versioned_register::MODEL.check_events, versioned_register::check_by_search);
 }

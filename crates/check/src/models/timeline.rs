@@ -1,9 +1,9 @@
-//! The input that all fast checkers share, whether a history is typed or comes from a file: times, clients and values.
+//! Times, clients and values: the input shared by all specialized checkers, for both typed histories and files.
 
-use crate::history::columns::{Ending, LATEST_NS, NEVER_NS};
+use crate::format_seconds;
+use crate::history::columns::{CompletionType, MAX_TIME_NS, NEVER_NS};
 use crate::history::formats::{Edn, RawHistory, RawOperation};
 use crate::linearizability::model::Invocation;
-use crate::seconds;
 use std::collections::BTreeMap;
 
 /// The client and the times of one operation.
@@ -11,33 +11,33 @@ pub(super) struct Span {
     pub client: u32,
     pub is_ok: bool,
     pub start_ns: u64,
-    /// [`NEVER_NS`] if the outcome is unknown.
+    /// The completion time, or [`NEVER_NS`] if the outcome is indeterminate.
     pub end_ns: u64,
-    /// The line in the file, from 1; 0 if there is no file.
+    /// The line in the file, starting at 1, or 0 if the history is not from a file.
     line: usize,
 }
 
 /// The operations on one object, in order of invocation, without their requests and responses.
 pub(super) struct Timeline<'a> {
     pub spans: Vec<Span>,
-    /// The events that it was made from, which have the names of the clients.
+    /// The source history, which holds the client names.
     source: Option<&'a RawHistory>,
 }
 
 impl<'a> Timeline<'a> {
     pub(crate) fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> Timeline<'a> {
         let span = |call: &Invocation<Op, Ret>| {
-            let (is_ok, start_ns) = (call.ret.is_some(), call.start_ns.min(LATEST_NS));
-            let end_ns = if is_ok { call.end_ns.clamp(start_ns, LATEST_NS) } else { NEVER_NS };
+            let (is_ok, start_ns) = (call.ret.is_some(), call.start_ns.min(MAX_TIME_NS));
+            let end_ns = if is_ok { call.end_ns.clamp(start_ns, MAX_TIME_NS) } else { NEVER_NS };
             Span { client: call.client, is_ok, start_ns, end_ns, line: 0 }
         };
         Timeline { spans: history.iter().map(span).collect(), source: None }
     }
 
     pub(crate) fn from_events(operations: &[&RawOperation], source: &'a RawHistory) -> Timeline<'a> {
-        let span = |&&RawOperation { line, process, ending, start_ns, end_ns, .. }: &&RawOperation| Span {
+        let span = |&&RawOperation { line, process, completion, start_ns, end_ns, .. }: &&RawOperation| Span {
             client: process,
-            is_ok: ending == Ending::Ok,
+            is_ok: completion == CompletionType::Ok,
             start_ns,
             end_ns,
             line,
@@ -45,60 +45,62 @@ impl<'a> Timeline<'a> {
         Timeline { spans: operations.iter().map(span).collect(), source: Some(source) }
     }
 
-    /// `client 3 (line 12)`, or `client 3 (at 1.207 s)` if the history does not come from a file.
-    pub(crate) fn who(&self, at: usize) -> String {
+    /// Describes an operation as `client 3 (line 12)`, or as `client 3 (at 1.207 s)` if the history is not from a file.
+    pub(crate) fn describe(&self, at: usize) -> String {
         let client = self.spans[at].client;
         match self.source.and_then(|source| source.processes.get(&client)) {
-            Some(name) => format!("client {name} ({})", self.place(at)),
-            None => format!("client {client} ({})", self.place(at)),
+            Some(name) => format!("client {name} ({})", self.location(at)),
+            None => format!("client {client} ({})", self.location(at)),
         }
     }
 
-    /// `line 12`, or the time of the invocation: `at 1.207 s`.
-    pub(crate) fn place(&self, at: usize) -> String {
+    /// Returns an operation's location: its line (`line 12`) or its invocation time (`at 1.207 s`).
+    pub(crate) fn location(&self, at: usize) -> String {
         match (self.source, &self.spans[at]) {
-            (Some(source), Span { line: line @ 1.., .. }) => format!("{} {line}", source.unit()),
-            (_, span) => format!("at {}", seconds(span.start_ns)),
+            (Some(source), Span { line: line @ 1.., .. }) => format!("{} {line}", source.location_unit()),
+            (_, span) => format!("at {}", format_seconds(span.start_ns)),
         }
     }
 
-    /// The client and the time of its response: `client 3 at 1.209 s`.
-    pub(crate) fn answered(&self, at: usize) -> String {
-        format!("client {} at {}", self.spans[at].client, seconds(self.spans[at].end_ns))
+    /// Describes an operation by its client and response time, for example `client 3 at 1.209 s`.
+    pub(crate) fn describe_response(&self, at: usize) -> String {
+        format!("client {} at {}", self.spans[at].client, format_seconds(self.spans[at].end_ns))
     }
 
     pub(crate) fn is_ok(&self, at: usize) -> bool {
         self.spans[at].is_ok
     }
 
-    /// The earliest instant at which an operation may take effect. Operations that only touch are concurrent: instants are
-    /// twice as fine as nanoseconds, and completions come last.
-    pub(crate) fn begin(&self, at: usize) -> u64 {
+    /// Returns the earliest instant at which an operation may take effect.
+    ///
+    /// Instants have twice the resolution of nanoseconds, with completions after invocations, so operations that only
+    /// touch are concurrent.
+    pub(crate) fn start(&self, at: usize) -> u64 {
         2 * self.spans[at].start_ns
     }
 
-    /// The latest instant at which it may take effect; [`u64::MAX`] if its outcome is unknown.
+    /// Returns the latest instant at which an operation may take effect, or [`u64::MAX`] if it is indeterminate.
     pub(crate) fn end(&self, at: usize) -> u64 {
         let span = &self.spans[at];
         if span.is_ok && span.end_ns != NEVER_NS { 2 * span.end_ns + 1 } else { u64::MAX }
     }
 }
 
-/// Numbers values from 0, in order of first appearance.
+/// Assigns IDs to values in order of first appearance, starting at 0.
 #[derive(Default)]
-pub(super) struct Values {
+pub(super) struct ValueInterner {
     numbers: BTreeMap<String, u32>,
     pub names: Vec<String>,
 }
 
-impl Values {
-    /// The number of a value from a file.
-    pub(crate) fn number(&mut self, value: &Edn) -> u32 {
-        self.intern(value.spelt())
+impl ValueInterner {
+    /// Returns the ID of a value from a file.
+    pub(crate) fn intern_edn(&mut self, value: &Edn) -> u32 {
+        self.intern(value.to_edn_string())
     }
 
-    /// The number of a value from a typed history.
-    pub(crate) fn typed(&mut self, value: u64) -> u32 {
+    /// Returns the ID of a value from a typed history.
+    pub(crate) fn intern_u64(&mut self, value: u64) -> u32 {
         self.intern(value.to_string())
     }
 

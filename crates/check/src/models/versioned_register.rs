@@ -1,30 +1,32 @@
-//! A register whose every update makes the next version, as in Jepsen's test of etcd: values are `[version value]`.
+//! The versioned register model from Jepsen's etcd test. Values are `[version value]`, and every update increments the
+//! version.
 //!
-//! Versions begin at 0, where there is no value. An answer tells the version that an update made or that a read saw, so it
-//! fixes the place of its operation: versions in order, the update before its reads. If somebody is known to have made each
-//! version, an order exists unless two answers differ about one, or time has two operations the other way round. Versions that
-//! only an update of unknown outcome can have made are left to the search, which tries such an update nowhere else.
+//! Version 0 has no value. A response reports the version that an update created or a read observed, which fixes the
+//! operation's position: versions are in order, and each update precedes its reads. If the creator of every version is
+//! known, a linearization exists unless two responses disagree about a version or the version order contradicts real
+//! time. Versions that only an indeterminate update can have created are left to the search, which tries such updates
+//! only at those versions.
 
-use super::events::{NamedModel, Object};
-use super::order::{self, Call};
-use super::timeline::Values;
-use crate::history::columns::Ending;
+use super::named_model::{KeyEvents, NamedModel};
+use super::search::{self, IndexedCall};
+use super::timeline::ValueInterner;
+use crate::history::columns::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Evidence, Finding, Model};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Model, ModelVerdict, ViolationEvidence};
 use crate::sort::ColdSort;
 use std::collections::BTreeMap;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "versioned-register",
-    object: "a register with versions",
-    promise: "linearizable",
+    slot: "a versioned register",
+    consistency: "linearizable",
     operations: &["read", "write", "cas"],
-    is_sure: |operations: &[RawOperation]| {
-        // The version is unknown when an update is asked for, and known when it is answered.
+    is_unambiguous: |operations: &[RawOperation]| {
+        // An update's version is nil in its invocation and known in its response.
         let mut updates =
-            operations.iter().filter(|operation| &*operation.f != "read" && operation.ending == Ending::Ok);
-        let is_versioned = |update: &RawOperation| match (&update.asked, &update.told) {
+            operations.iter().filter(|operation| &*operation.f != "read" && operation.completion == CompletionType::Ok);
+        let is_versioned = |update: &RawOperation| match (&update.argument, &update.result) {
             (Edn::Vector(asked), Edn::Vector(told)) => {
                 matches!((&asked[..], &told[..]), ([Edn::Nil, asked], [Edn::Integer(_), told]) if asked == told)
             }
@@ -32,101 +34,129 @@ pub(super) const MODEL: NamedModel = NamedModel {
         };
         updates.clone().next().is_some() && updates.all(is_versioned)
     },
-    judge,
+    check_events,
 };
 
-/// A version, where it is known, and a value: the one that was written or read; `None` is absence.
+/// An operation's version, if known, and the value that it wrote or read. A value of `None` is absence.
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct VersionedOp {
     at: usize,
     version: Option<u64>,
     value: Option<u32>,
-    /// The value that a cas had to find.
+    /// The expected value of a cas.
     expected: Option<u32>,
     is_cas: bool,
 }
 
-struct Register<'a> {
-    object: &'a Object<'a>,
-    values: Values,
-    /// Without those that failed.
-    updates: Vec<Seen>,
-    /// Without those that nobody answered.
-    reads: Vec<Seen>,
+struct VersionedHistory<'a> {
+    object: &'a KeyEvents<'a>,
+    values: ValueInterner,
+    /// The updates that did not fail.
+    updates: Vec<VersionedOp>,
+    /// The acknowledged reads.
+    reads: Vec<VersionedOp>,
 }
 
-fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    let register = Register::read(object)?;
-    if !object.operations.iter().any(|operation| operation.ending == Ending::Ok) {
-        return Ok(Finding::Undecided("no operation was answered".to_owned()));
+fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    let register = VersionedHistory::from_events(events)?;
+    if !events.operations.iter().any(|operation| operation.completion == CompletionType::Ok) {
+        return Ok(ModelVerdict::Inconclusive("no operation was acknowledged".to_owned()));
     }
-    // Who made each version, as far as that was answered.
-    let mut made: BTreeMap<u64, Seen> = BTreeMap::new();
+    // The update that created each version, as far as responses report it.
+    let mut creators: BTreeMap<u64, VersionedOp> = BTreeMap::new();
     for update in register.updates.iter().filter(|update| update.version.is_some()) {
-        let version = update.version.expect("it has one");
-        if let Some(other) = made.insert(version, *update) {
-            let sentence =
-                format!("{} and {} both made version {version}", object.who(other.at), object.who(update.at));
-            return Ok(Finding::Broken(vec![Evidence::new(sentence, &[other.at, update.at])]));
+        let version = update.version.expect("only updates with a version should remain");
+        if let Some(other) = creators.insert(version, *update) {
+            let message = format!(
+                "{} and {} both created version {version}",
+                events.describe(other.at),
+                events.describe(update.at)
+            );
+            return Ok(ModelVerdict::Invalid(vec![ViolationEvidence::new(message, &[other.at, update.at])]));
         }
     }
-    if let Some(evidence) =
-        register.contradiction(&made).or_else(|| register.turned_back()).or_else(|| register.unmade(&made))
+    if let Some(evidence) = register
+        .contradiction(&creators)
+        .or_else(|| register.order_violation())
+        .or_else(|| register.find_missing_version(&creators))
     {
-        return Ok(Finding::Broken(vec![evidence]));
+        return Ok(ModelVerdict::Invalid(vec![evidence]));
     }
-    let unplaced = |seen: &Seen| seen.version.is_none() && object.operations[seen.at].ending == Ending::Ok;
-    let newest = register.seen().filter_map(|seen| seen.version).max().unwrap_or(0);
-    let is_placed = !register.seen().any(unplaced);
-    Ok(match made.len() as u64 == newest && is_placed {
-        true => Finding::Holds,
-        false => register.search(made, budget),
+    let unplaced =
+        |seen: &VersionedOp| seen.version.is_none() && events.operations[seen.at].completion == CompletionType::Ok;
+    let newest = register.operations().filter_map(|seen| seen.version).max().unwrap_or(0);
+    let is_placed = !register.operations().any(unplaced);
+    Ok(match creators.len() as u64 == newest && is_placed {
+        true => ModelVerdict::Valid,
+        false => register.search(creators, budget),
     })
 }
 
-impl<'a> Register<'a> {
-    fn read(object: &'a Object<'a>) -> Result<Register<'a>, FormatError> {
-        let mut register = Register { object, values: Values::default(), updates: Vec::new(), reads: Vec::new() };
-        for (at, operation) in object.operations.iter().enumerate() {
-            let (f, ending) = (&*operation.f, operation.ending);
-            if ending == Ending::Fail || f == "read" && ending == Ending::Info {
+impl<'a> VersionedHistory<'a> {
+    fn from_events(events: &'a KeyEvents<'a>) -> Result<VersionedHistory<'a>, FormatError> {
+        let mut register = VersionedHistory {
+            object: events,
+            values: ValueInterner::default(),
+            updates: Vec::new(),
+            reads: Vec::new(),
+        };
+        for (at, operation) in events.operations.iter().enumerate() {
+            let (f, completion) = (&*operation.f, operation.completion);
+            if completion == CompletionType::Fail || f == "read" && completion == CompletionType::Info {
                 continue;
             }
-            let said =
-                if ending == Ending::Ok && operation.told != Edn::Nil { &operation.told } else { &operation.asked };
-            let form = "[version value], with nil for a version that is not known";
-            let (version, value) = match said {
+            let pair_value = if completion == CompletionType::Ok && operation.result != Edn::Nil {
+                &operation.result
+            } else {
+                &operation.argument
+            };
+            let expected_form = "[version value], with nil for an unknown version";
+            let (version, value) = match pair_value {
                 Edn::Vector(pair) if pair.len() == 2 => (&pair[0], &pair[1]),
                 Edn::Nil if f == "read" => (&Edn::Nil, &Edn::Nil),
                 other => {
-                    return object
-                        .refuse(at, format!("the value of a register with versions is {form}, not {}", other.spelt()));
+                    return events.reject(
+                        at,
+                        format!(
+                            "expected a versioned register's value to be {expected_form}, found {}",
+                            other.to_edn_string()
+                        ),
+                    );
                 }
             };
             let version = match version {
-                // What was never written has no version.
+                // A register that was never written has no version.
                 Edn::Nil if f == "read" && *value == Edn::Nil => Some(0),
                 Edn::Nil => None,
                 Edn::Integer(version @ 0..) => Some(*version as u64),
                 other => {
-                    return object.refuse(at, format!("a version is a whole number or nil, not {}", other.spelt()));
+                    return events.reject(
+                        at,
+                        format!("expected an integer or nil as the version, found {}", other.to_edn_string()),
+                    );
                 }
             };
-            let mut number = |value: &Edn| (*value != Edn::Nil).then(|| register.values.number(value));
+            let mut number = |value: &Edn| (*value != Edn::Nil).then(|| register.values.intern_edn(value));
             let (expected, value) = match (f, value) {
                 ("cas", Edn::Vector(pair)) if pair.len() == 2 => (number(&pair[0]), number(&pair[1])),
                 ("cas", other) => {
-                    return object.refuse(at, format!("a cas has [version [old new]], not {}", other.spelt()));
+                    return events.reject(
+                        at,
+                        format!(
+                            "expected the value of a cas to be [version [old new]], found {}",
+                            other.to_edn_string()
+                        ),
+                    );
                 }
                 (_, value) => (None, number(value)),
             };
-            let seen = Seen { at, version, value, expected, is_cas: f == "cas" };
+            let seen = VersionedOp { at, version, value, expected, is_cas: f == "cas" };
             if f == "read" { register.reads.push(seen) } else { register.updates.push(seen) }
         }
         Ok(register)
     }
 
-    fn seen(&self) -> impl Iterator<Item = &Seen> {
+    fn operations(&self) -> impl Iterator<Item = &VersionedOp> {
         self.updates.iter().chain(&self.reads)
     }
 
@@ -134,103 +164,105 @@ impl<'a> Register<'a> {
         value.map_or("nothing", |value| self.values.name(value))
     }
 
-    /// A version that was seen, or must have been before a later one, and that nobody can have made.
-    fn unmade(&self, made: &BTreeMap<u64, Seen>) -> Option<Evidence> {
-        let newest = self.seen().filter(|seen| seen.version.is_some()).max_by_key(|seen| seen.version)?;
-        let missing = (1..=newest.version?).find(|version| !made.contains_key(version))?;
-        let is_open = self.updates.iter().any(|update| update.version.is_none());
-        let version = newest.version.filter(|_| !is_open)?;
-        let sentence =
-            format!("{} saw version {version}, but nobody made version {missing}", self.object.who(newest.at));
-        Some(Evidence::new(sentence, &[newest.at]))
+    /// Finds a version that was observed, or implied by a later one, but that no update can have created.
+    fn find_missing_version(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
+        let newest = self.operations().filter(|seen| seen.version.is_some()).max_by_key(|seen| seen.version)?;
+        let missing = (1..=newest.version?).find(|version| !creators.contains_key(version))?;
+        let has_unversioned_update = self.updates.iter().any(|update| update.version.is_none());
+        let version = newest.version.filter(|_| !has_unversioned_update)?;
+        let message = format!(
+            "{} saw version {version}, but no update created version {missing}",
+            self.object.describe(newest.at)
+        );
+        Some(ViolationEvidence::new(message, &[newest.at]))
     }
 
-    /// Two answers that differ about what a version held.
-    fn contradiction(&self, made: &BTreeMap<u64, Seen>) -> Option<Evidence> {
-        let who = |seen: &Seen| self.object.who(seen.at);
-        // By the first who said so. A read that only tells the version says nothing.
-        let mut held: BTreeMap<u64, Seen> = made.clone();
+    /// Finds two responses that disagree about the value of a version.
+    fn contradiction(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
+        let client = |seen: &VersionedOp| self.object.describe(seen.at);
+        // The first operation to report each version's value. A read that reports only the version is ignored.
+        let mut held: BTreeMap<u64, VersionedOp> = creators.clone();
         for read in self.reads.iter().filter(|read| read.value.is_some()) {
             let Some(version) = read.version else { continue };
             let known = *held.entry(version).or_insert(*read);
             let (saw, in_version) = (self.name(read.value), format!("in version {version}"));
             if version == 0 {
-                let sentence = format!("{} read {saw} {in_version}, before the first update", who(read));
-                return Some(Evidence::new(sentence, &[read.at]));
+                let message = format!("{} read {saw} {in_version}, before the first update", client(read));
+                return Some(ViolationEvidence::new(message, &[read.at]));
             }
             if known.value != read.value {
-                let did = if made.contains_key(&version) { "wrote" } else { "read" };
-                let (known_by, other) = (who(&known), self.name(known.value));
-                let sentence = format!("{} read {saw} {in_version}, but {known_by} {did} {other} there", who(read));
-                return Some(Evidence::new(sentence, &[known.at, read.at]));
+                let verb = if creators.contains_key(&version) { "wrote" } else { "read" };
+                let (known_by, other) = (client(&known), self.name(known.value));
+                let message = format!("{} read {saw} {in_version}, but {known_by} {verb} {other} there", client(read));
+                return Some(ViolationEvidence::new(message, &[known.at, read.at]));
             }
         }
-        made.iter().filter(|(_, seen)| seen.is_cas).find_map(|(version, cas)| {
+        creators.iter().filter(|(_, seen)| seen.is_cas).find_map(|(version, cas)| {
             let below = version.checked_sub(1)?;
             let before = held.get(&below);
             let value = if below == 0 { None } else { before?.value };
-            let sentence = format!(
-                "{} swapped {} for {} and made version {version}, but version {below} held {}",
-                who(cas),
+            let message = format!(
+                "{} swapped {} for {} and created version {version}, but version {below} held {}",
+                client(cas),
                 self.name(cas.expected),
                 self.name(cas.value),
                 self.name(value)
             );
             let operations: Vec<usize> = before.map(|seen| seen.at).into_iter().chain([cas.at]).collect();
-            (value != cas.expected).then(|| Evidence::new(sentence, &operations))
+            (value != cas.expected).then(|| ViolationEvidence::new(message, &operations))
         })
     }
 
-    /// Two operations that time puts the other way round than their versions.
-    fn turned_back(&self) -> Option<Evidence> {
-        let place = |seen: &Seen, is_read: bool| seen.version.map(|version| (version, is_read, seen.at));
-        let updates = self.updates.iter().filter_map(|update| place(update, false));
+    /// Finds two operations whose version order contradicts their real-time order.
+    fn order_violation(&self) -> Option<ViolationEvidence> {
+        let position = |seen: &VersionedOp, is_read: bool| seen.version.map(|version| (version, is_read, seen.at));
+        let updates = self.updates.iter().filter_map(|update| position(update, false));
         let mut order: Vec<(u64, bool, usize)> =
-            updates.chain(self.reads.iter().filter_map(|read| place(read, true))).collect();
+            updates.chain(self.reads.iter().filter_map(|read| position(read, true))).collect();
         order.cold_sort();
-        let object = self.object;
-        // Of all in earlier places, the one that began last.
+        let events = self.object;
+        // The last-invoked operation among all earlier positions.
         let mut last: Option<(u64, usize)> = None;
-        for places in order.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
-            for &(version, is_read, at) in places {
-                if let Some((older, before)) = last.filter(|(_, before)| object.end(at) < object.begin(*before)) {
-                    let did = if is_read { "read" } else { "made" };
-                    let sentence = format!(
-                        "{} had {did} version {version} when {} began, which saw version {older}",
-                        object.who(at),
-                        object.who(before)
+        for group in order.chunk_by(|left, right| (left.0, left.1) == (right.0, right.1)) {
+            for &(version, is_read, at) in group {
+                if let Some((older, before)) = last.filter(|(_, before)| events.end(at) < events.start(*before)) {
+                    let verb = if is_read { "read" } else { "created" };
+                    let message = format!(
+                        "{} had {verb} version {version}, but afterwards {} saw version {older}",
+                        events.describe(at),
+                        events.describe(before)
                     );
-                    return Some(Evidence::new(sentence, &[at, before]));
+                    return Some(ViolationEvidence::new(message, &[at, before]));
                 }
             }
-            let newest = places.iter().map(|(version, _, at)| (*version, *at)).max_by_key(|(_, at)| object.begin(*at));
-            last = last.into_iter().chain(newest).max_by_key(|(_, at)| object.begin(*at));
+            let newest = group.iter().map(|(version, _, at)| (*version, *at)).max_by_key(|(_, at)| events.start(*at));
+            last = last.into_iter().chain(newest).max_by_key(|(_, at)| events.start(*at));
         }
         None
     }
 
-    fn search(&self, made: BTreeMap<u64, Seen>, budget: Budget) -> Finding {
-        order::judge(&Versioned { made }, self.object, &self.calls(), budget)
+    fn search(&self, creators: BTreeMap<u64, VersionedOp>, budget: SearchBudget) -> ModelVerdict {
+        search::check_calls(&Versioned { creators }, self.object, &self.calls(), budget)
     }
 
-    fn calls(&self) -> Vec<Call<(Seen, bool), ()>> {
-        let ret = |seen: &Seen| (self.object.operations[seen.at].ending == Ending::Ok).then_some(());
-        let call = |seen: &Seen, is_read| Call { at: seen.at, op: (*seen, is_read), ret: ret(seen) };
+    fn calls(&self) -> Vec<IndexedCall<(VersionedOp, bool), ()>> {
+        let ret = |seen: &VersionedOp| (self.object.operations[seen.at].completion == CompletionType::Ok).then_some(());
+        let call = |seen: &VersionedOp, is_read| IndexedCall { at: seen.at, op: (*seen, is_read), ret: ret(seen) };
         let updates = self.updates.iter().map(|update| call(update, false));
         updates.chain(self.reads.iter().map(|read| call(read, true))).collect()
     }
 }
 
-/// The register for the search, which knows by whom which versions were made.
+/// The search model, which knows the creator of each acknowledged version.
 struct Versioned {
-    made: BTreeMap<u64, Seen>,
+    creators: BTreeMap<u64, VersionedOp>,
 }
 
 impl Model for Versioned {
-    /// Version and value.
+    /// The version and the value.
     type State = (u64, Option<u32>);
-    /// What was asked and answered, and whether it was a read.
-    type Op = (Seen, bool);
+    /// The operation, and whether it is a read.
+    type Op = (VersionedOp, bool);
     type Ret = ();
 
     fn initial(&self) -> Self::State {
@@ -239,12 +271,12 @@ impl Model for Versioned {
 
     fn step(&self, &(version, value): &Self::State, (seen, is_read): &Self::Op, _: Option<&()>) -> Option<Self::State> {
         let next = if *is_read { version } else { version + 1 };
-        let is_other = |made: &Seen| made.at != seen.at;
-        let fits = seen.version.is_none_or(|version| version == next)
+        let is_other = |creator: &VersionedOp| creator.at != seen.at;
+        let is_legal = seen.version.is_none_or(|version| version == next)
             && (!is_read || seen.value.is_none() || seen.value == value)
             && (!seen.is_cas || seen.expected == value)
-            && (*is_read || !self.made.get(&next).is_some_and(is_other));
-        fits.then_some((next, if *is_read { value } else { seen.value }))
+            && (*is_read || !self.creators.get(&next).is_some_and(is_other));
+        is_legal.then_some((next, if *is_read { value } else { seen.value }))
     }
 
     fn is_read(&self, (_, is_read): &Self::Op) -> bool {
@@ -252,8 +284,8 @@ impl Model for Versioned {
     }
 }
 
-/// The same by search alone.
+/// Checks the events using only the search.
 #[cfg(test)]
-pub(super) fn searched(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    Ok(Register::read(object)?.search(BTreeMap::new(), budget))
+pub(super) fn check_by_search(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    Ok(VersionedHistory::from_events(events)?.search(BTreeMap::new(), budget))
 }

@@ -1,35 +1,38 @@
-//! Commit quorum: a committed entry is durable on a majority of every configuration in force.
+//! Commit quorum: a committed entry is durable on a majority of every active configuration.
 //!
-//! Raft paper, sections 5.3, 5.4.2 and 6: an entry is committed once its leader has it on a majority of the servers;
-//! while two configurations are joint, on a majority of each. The check runs when a node is the first to learn of a
-//! commit, which is its leader. It uses the appends that were recorded as durable, and the newest configuration in that
-//! node's own log: of all that are there, if nodes go by a configuration once it is appended (Raft paper), or of those
-//! that this node has applied, if they do so then (etcd's raft and its descendants). A node that goes on while its log is on
-//! the way to the disk (openraft 0.10) goes by a configuration before it is durable. Entries below are covered by log
-//! matching. A node may hold more than it recorded, if it died between the sync and its report; it counts as a holder as
-//! far as the log reaches that it found at its next start.
+//! An entry is committed once its leader has replicated it to a majority of the servers, or to a majority of each
+//! configuration during joint consensus (Raft paper, sections 5.3, 5.4.2 and 6). The check runs when the first node,
+//! the leader, learns of a commit. Earlier entries are covered by log matching.
+//!
+//! The check uses the appends that were recorded as durable and the newest configuration in the leader's own log. If
+//! configurations take effect when appended (Raft paper), all configurations in the log are considered. If they take
+//! effect when applied (etcd's raft and its descendants), only those that the leader has applied are considered. A node
+//! that writes its log asynchronously (openraft 0.10) uses a configuration before it is durable.
+//!
+//! A node that crashed between a sync and the corresponding event holds more entries than it recorded. It counts as
+//! holding every entry up to the end of the log that it recovered on restart.
 
-use super::{LeaderId, Property, Replicas, seconds, violation};
+use super::{LeaderId, Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, HostId, HostSet, LogPosition, What};
+use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
 /// The voters of a configuration; the second set is empty unless it is joint.
 type Voters = [HostSet; 2];
 
-/// A configuration, and for whom it may be in force.
+/// A membership configuration and the nodes on which it may be active.
 struct Configuration {
-    /// The leader of its entry.
+    /// The leader that created the configuration entry.
     leader: LeaderId,
     voters: Voters,
-    /// The nodes that have applied it, if nodes go by a configuration only then.
+    /// The nodes that have applied the entry, or `None` if configurations take effect when appended.
     applied: Option<HostSet>,
-    /// The nodes that have appended it, durable or not, since they started.
+    /// The nodes that have appended the entry, durably or not, since they last started.
     appended: HostSet,
 }
 
-/// See the module's header.
+/// Checker for the commit quorum invariant.
 #[derive(Default)]
 pub(crate) struct CommitQuorum {
     /// The configurations, by the index of their entry.
@@ -40,28 +43,28 @@ pub(crate) struct CommitQuorum {
 }
 
 impl CommitQuorum {
-    /// The newest configuration in a node's log, or below what it covers.
-    fn in_force(&self, host: HostId, cluster: &Replicas) -> Option<Voters> {
+    /// Returns the voters of the newest configuration in the log or snapshot of `host`.
+    fn active_voters(&self, host: HostId, cluster: &Replicas) -> Option<Voters> {
         let node = cluster.node(host);
         self.configurations.iter().rev().find_map(|(index, candidates)| {
-            let is_in_force = |known: &&Configuration| match node.leader_at(*index) {
+            let is_active = |known: &&Configuration| match node.leader_at(*index) {
                 Some(own) => own == known.leader && known.applied.is_none_or(|nodes| nodes.contains(host)),
-                // The configuration that a cluster is founded with may be in no entry.
+                // The initial configuration may have no log entry.
                 None if *index == 0 || known.appended.contains(host) => true,
                 None => {
                     let committed = cluster.committed.get(index);
                     node.covers(*index) && committed.is_none_or(|entry| entry.leader == known.leader)
                 }
             };
-            candidates.iter().find(is_in_force).map(|known| known.voters)
+            candidates.iter().find(is_active).map(|known| known.voters)
         })
     }
 
-    fn learn(&mut self, host: HostId, at: LogPosition, voters: Voters) {
-        // Whoever goes by a configuration once it is appended says so before it is applied.
-        let one = HostSet::one(host);
+    fn record_configuration(&mut self, host: HostId, at: LogPosition, voters: Voters) {
+        // A node that activates configurations on append reports them before it applies them.
+        let host_set = HostSet::singleton(host);
         let is_applied = self.applied.get(&host) == Some(&at);
-        let (applied, appended) = if is_applied { (Some(one), HostSet::EMPTY) } else { (None, one) };
+        let (applied, appended) = if is_applied { (Some(host_set), HostSet::EMPTY) } else { (None, host_set) };
         let known = self.configurations.entry(at.index).or_default();
         match known.iter_mut().find(|known| known.leader == at.into()) {
             Some(known) => {
@@ -72,68 +75,69 @@ impl CommitQuorum {
         }
     }
 
-    /// The configurations in this part of the log of `host` are no longer there, unless its disk has them.
-    fn forget(&mut self, host: HostId, part: impl RangeBounds<u64>) {
-        for known in self.configurations.range_mut(part).flat_map(|(_, known)| known) {
-            known.appended = known.appended.minus(HostSet::one(host));
+    /// Records that `host` no longer holds the configurations in the given index range, unless they are durable.
+    fn forget(&mut self, host: HostId, range: impl RangeBounds<u64>) {
+        for known in self.configurations.range_mut(range).flat_map(|(_, known)| known) {
+            known.appended = known.appended.difference(HostSet::singleton(host));
         }
     }
 
-    /// A process begins with what it had applied up to here, and applies the rest again.
+    /// Records that `host` restarted with entries applied up to `upto` and must apply later configurations again.
     fn restore(&mut self, host: HostId, upto: Option<LogPosition>) {
         let lost = upto.map_or(0, |upto| upto.index + 1)..;
         for known in self.configurations.range_mut(lost).flat_map(|(_, known)| known) {
-            known.applied = known.applied.map(|nodes| nodes.minus(HostSet::one(host)));
+            known.applied = known.applied.map(|nodes| nodes.difference(HostSet::singleton(host)));
         }
     }
 }
 
 impl Property for CommitQuorum {
     fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
-        self.hosts = self.hosts.union(HostSet::one(event.host));
-        match event.what {
-            What::Members { at, voters, joint, .. } => {
-                self.learn(event.host, at, [voters, joint]);
+        self.hosts = self.hosts.union(HostSet::singleton(event.host));
+        match event.kind {
+            EventKind::Members { at, voters, joint, .. } => {
+                self.record_configuration(event.host, at, [voters, joint]);
                 None
             }
-            What::ApplyEntry { at, .. } => {
+            EventKind::ApplyEntry { at, .. } => {
                 self.applied.insert(event.host, at);
                 None
             }
-            What::Restored { upto } => {
+            EventKind::Restored { upto } => {
                 self.restore(event.host, upto);
                 None
             }
-            What::FoundLog { .. } => {
+            EventKind::FoundLog { .. } => {
                 self.forget(event.host, ..);
                 None
             }
-            What::Truncate { from } => {
+            EventKind::Truncate { from } => {
                 self.forget(event.host, from..);
                 None
             }
-            What::SnapshotInstalled { upto: Some(upto), .. } => {
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
                 self.forget(event.host, ..=upto.index);
                 None
             }
-            What::Commit { upto } => {
+            EventKind::Commit { upto } => {
                 if before.committed.last_key_value().is_some_and(|(known, _)| *known >= upto.index) {
                     return None;
                 }
-                let voters = self.in_force(event.host, before)?;
+                let voters = self.active_voters(event.host, before)?;
                 let holders: HostSet = self.hosts.iter().filter(|host| holds(before, *host, upto)).collect();
                 let lacking = voters.into_iter().find(|set| {
-                    // An empty set is no configuration.
+                    // An empty set means that the configuration is not joint.
                     !set.is_empty() && holders.intersection(*set).len() * 2 <= set.len()
                 })?;
-                let on = if holders.is_empty() { "nobody".to_owned() } else { holders.to_string() };
-                let sentence = format!(
-                    "{} took index {} for committed at {}, durable on {on}: no majority of {lacking}",
+                let holder_names = if holders.is_empty() { "no node".to_owned() } else { holders.to_string() };
+                let message = format!(
+                    "{} committed index {} at {}, but the entry is durable on {holder_names}, which is not a majority of \
+                     {lacking}",
                     event.host,
                     upto.index,
-                    seconds(event.t_ns)
+                    format_seconds(event.t_ns)
                 );
-                Some(violation(CheckName::CommitQuorum, event, &[event.host], &[upto.term], sentence))
+                Some(violation(CheckName::CommitQuorum, event, &[event.host], &[upto.term], message))
             }
             _ => None,
         }
@@ -153,29 +157,29 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
-    fn members(index: u64, voters: &[u16], joint: &[u16]) -> What {
+    fn members(index: u64, voters: &[u16], joint: &[u16]) -> EventKind {
         let set = |nodes: &[u16]| nodes.iter().map(|node| n(*node)).collect();
         let at = if index == 0 { at(0, 0, 0) } else { at(1, 1, index) };
-        What::Members { at, voters: set(voters), joint: set(joint), learners: HostSet::EMPTY }
+        EventKind::Members { at, voters: set(voters), joint: set(joint), learners: HostSet::EMPTY }
     }
 
-    /// n1 appends the configuration at index 1, and index 2; `holders` have both.
+    /// Returns whether n1 may commit index 2 when `holders` have the configuration at index 1 and the entry at index 2.
     fn committed_on(holders: &[u16], voters: &[u16], joint: &[u16]) -> bool {
         let mut steps = Vec::new();
         for holder in holders {
             steps.extend([(*holder, append(at(1, 1, 1), 1)), (*holder, members(1, voters, joint))]);
             steps.push((*holder, append(at(1, 1, 2), 2)));
         }
-        steps.push((1, What::Commit { upto: at(1, 1, 2) }));
+        steps.push((1, EventKind::Commit { upto: at(1, 1, 2) }));
         !violated(&steps).contains(&CheckName::CommitQuorum)
     }
 
     #[test]
-    fn a_majority_is_needed_and_enough() {
+    fn majority_is_necessary_and_sufficient() {
         assert!(committed_on(&[1, 2, 3], &[1, 2, 3, 4, 5], &[]));
         assert!(!committed_on(&[1, 2], &[1, 2, 3, 4, 5], &[]));
-        assert!(!committed_on(&[1, 2], &[1, 2, 3, 4], &[]), "half is no majority");
-        assert!(!committed_on(&[1, 4, 5], &[1, 2, 3], &[]), "who does not vote does not count");
+        assert!(!committed_on(&[1, 2], &[1, 2, 3, 4], &[]), "half is not a majority");
+        assert!(!committed_on(&[1, 4, 5], &[1, 2, 3], &[]), "non-voters do not count");
     }
 
     #[test]
@@ -185,29 +189,37 @@ mod tests {
         assert!(!committed_on(&[1, 4, 5], &[1, 2, 3], &[1, 4, 5]));
     }
 
-    /// As raft-rs has it: n1 commits index 2 while the joint configuration at index 1 is in its log, and perhaps applied.
+    /// Models raft-rs: n1 commits index 2 while the joint configuration at index 1 is in its log, applied or not.
     #[test]
-    fn a_configuration_that_counts_once_it_is_applied_binds_who_has_applied_it() {
-        let founded = |holder| (holder, members(0, &[1, 2, 3, 4], &[]));
+    fn apply_time_configuration_binds_only_nodes_that_applied_it() {
+        let initial = |holder| (holder, members(0, &[1, 2, 3, 4], &[]));
         let begin = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, append(at(1, 1, 2), 2))];
         let applied = |node| [(node, apply(at(1, 1, 1), 1)), (node, members(1, &[1, 2], &[1, 2, 3, 4]))];
-        let commit = |index| (1, What::Commit { upto: at(1, 1, index) });
-        let log = [&[founded(1)][..], &begin(1), &begin(3), &begin(4)].concat();
-        assert_eq!(violated(&[&log[..], &applied(2), &[commit(2)]].concat()), [], "n2 goes by it, and n1 does not yet");
+        let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
+        let log = [&[initial(1)][..], &begin(1), &begin(3), &begin(4)].concat();
+        assert_eq!(
+            violated(&[&log[..], &applied(2), &[commit(2)]].concat()),
+            [],
+            "n2 has applied the configuration, but n1 has not"
+        );
         let after = [&log[..], &applied(2), &[commit(1)], &applied(1)].concat();
         assert_eq!(violated(&[&after[..], &[commit(2)]].concat()), [CheckName::CommitQuorum]);
-        let restarted = [(1, What::Crash), (1, What::Start), (1, What::Restored { upto: None })];
-        let found = [(1, What::FoundLog { last: Some(at(1, 1, 2)) }), commit(2)];
-        assert_eq!(violated(&[&after[..], &restarted, &found].concat()), [], "it has to apply it again");
-        let restored = [restarted[0], restarted[1], (1, What::Restored { upto: Some(at(1, 1, 1)) })];
-        assert_eq!(violated(&[&after[..], &restored, &found].concat()), [CheckName::CommitQuorum], "its disk has it");
+        let restarted = [(1, EventKind::Crash), (1, EventKind::Start), (1, EventKind::Restored { upto: None })];
+        let found = [(1, EventKind::FoundLog { last: Some(at(1, 1, 2)) }), commit(2)];
+        assert_eq!(violated(&[&after[..], &restarted, &found].concat()), [], "n1 must apply the configuration again");
+        let restored = [restarted[0], restarted[1], (1, EventKind::Restored { upto: Some(at(1, 1, 1)) })];
+        assert_eq!(
+            violated(&[&after[..], &restored, &found].concat()),
+            [CheckName::CommitQuorum],
+            "the restored state includes the configuration"
+        );
     }
 
     #[test]
-    fn of_two_configurations_at_one_index_the_one_of_the_own_or_the_committed_entry_counts() {
+    fn conflicting_configurations_resolve_to_local_or_committed_entry() {
         let configured = |leader, voters: &[u16]| {
             let voters = voters.iter().map(|node| n(*node)).collect();
-            What::Members { at: leader, voters, joint: HostSet::EMPTY, learners: HostSet::EMPTY }
+            EventKind::Members { at: leader, voters, joint: HostSet::EMPTY, learners: HostSet::EMPTY }
         };
         let (lost, kept) = (at(1, 1, 2), at(2, 3, 2));
         let both = [
@@ -216,61 +228,71 @@ mod tests {
             (3, append(kept, 2)),
             (3, configured(kept, &[2, 3])),
         ];
-        let commit = |index| (3, What::Commit { upto: at(2, 3, index) });
-        assert_eq!(violated(&[&both[..], &[commit(2)]].concat()), [CheckName::CommitQuorum], "its own: n2 lacks it");
-        // n2 has a snapshot of more than that, and goes on with an entry of its own term.
+        let commit = |index| (3, EventKind::Commit { upto: at(2, 3, index) });
+        assert_eq!(
+            violated(&[&both[..], &[commit(2)]].concat()),
+            [CheckName::CommitQuorum],
+            "n3 uses its local configuration, and n2 lacks the entry"
+        );
+        // n2 installs a snapshot that covers the configuration, then appends an entry of its own term.
         let last = at(2, 3, 3);
         let taken = [(2, append(kept, 2)), (3, append(last, 3)), (2, append(last, 3)), commit(3)];
-        let snapshot = (2, What::SnapshotInstalled { upto: Some(last), payload: 0 });
+        let snapshot = (2, EventKind::SnapshotInstalled { upto: Some(last), payload: 0 });
         let next = at(3, 2, 4);
-        let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (2, What::Commit { upto: next })];
+        let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (2, EventKind::Commit { upto: next })];
         assert_eq!(
             violated(&[&both[..], &taken, &after].concat()),
             [],
-            "the committed one: n4 and n5 need not have it"
+            "n2 uses the committed configuration, which excludes n4 and n5"
         );
-        let snapshot = (1, What::SnapshotInstalled { upto: Some(last), payload: 0 });
-        let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (1, What::Commit { upto: next })];
+        let snapshot = (1, EventKind::SnapshotInstalled { upto: Some(last), payload: 0 });
+        let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (1, EventKind::Commit { upto: next })];
         let heard = [&both[..], &taken, &after].concat();
-        assert_eq!(violated(&heard), [], "the snapshot has replaced what n1 had appended");
+        assert_eq!(violated(&heard), [], "the snapshot replaced the configuration that n1 had appended");
     }
 
-    /// As openraft 0.10 has it: n1 takes n4 and n5 in, and its own disk is the last to know.
+    /// Models openraft 0.10: n1 adds n4 and n5 before the configuration entry is durable on its own disk.
     #[test]
-    fn a_node_goes_by_what_it_has_appended_before_that_is_durable() {
-        let founded = [(1, members(0, &[1, 2, 3], &[])), (2, append(at(1, 1, 1), 1)), (3, append(at(1, 1, 1), 1))];
+    fn appended_configuration_is_active_before_it_is_durable() {
+        let initial = [(1, members(0, &[1, 2, 3], &[])), (2, append(at(1, 1, 1), 1)), (3, append(at(1, 1, 1), 1))];
         let changed = (1, members(2, &[1, 2, 3, 4, 5], &[]));
-        let commit = [(1, What::Commit { upto: at(1, 1, 1) })];
-        let is_sound = |between: &[_]| violated(&[&founded[..], between, &commit].concat()).is_empty();
+        let commit = [(1, EventKind::Commit { upto: at(1, 1, 1) })];
+        let is_sound = |between: &[_]| violated(&[&initial[..], between, &commit].concat()).is_empty();
         assert!(is_sound(&[]));
-        assert!(!is_sound(&[changed]), "two of five");
-        assert!(is_sound(&[changed, (1, What::Truncate { from: 2 })]), "it is overwritten");
-        let restart = [(1, What::Crash), (1, What::Start), (1, What::FoundLog { last: None })];
-        assert!(is_sound(&[&[changed][..], &restart].concat()), "the disk never had it");
+        assert!(!is_sound(&[changed]), "two of five is not a majority");
+        assert!(is_sound(&[changed, (1, EventKind::Truncate { from: 2 })]), "the configuration was truncated");
+        let restart = [(1, EventKind::Crash), (1, EventKind::Start), (1, EventKind::FoundLog { last: None })];
+        assert!(is_sound(&[&[changed][..], &restart].concat()), "the configuration was never durable");
     }
 
     #[test]
-    fn what_a_node_found_at_its_start_counts_until_it_is_overwritten() {
-        let start =
-            |last: u64| [(2, What::Crash), (2, What::Start), (2, What::FoundLog { last: Some(at(1, 1, last)) })];
+    fn recovered_entries_count_until_overwritten() {
+        let start = |last: u64| {
+            [(2, EventKind::Crash), (2, EventKind::Start), (2, EventKind::FoundLog { last: Some(at(1, 1, last)) })]
+        };
         let begin = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, members(1, &[1, 2, 3], &[]))];
-        let commit = [(1, append(at(1, 1, 2), 2)), (1, What::Commit { upto: at(1, 1, 2) })];
+        let commit = [(1, append(at(1, 1, 2), 2)), (1, EventKind::Commit { upto: at(1, 1, 2) })];
         let steps = |last| [&begin(1)[..], &begin(2), &start(last), &commit].concat();
         assert_eq!(violated(&steps(2)), []);
         assert_eq!(violated(&steps(1)), [CheckName::CommitQuorum]);
-        let over = [&begin(1)[..], &begin(2), &start(2), &[(2, What::Truncate { from: 2 })], &commit].concat();
-        assert_eq!(violated(&over), [CheckName::CommitQuorum]);
+        let truncated =
+            [&begin(1)[..], &begin(2), &start(2), &[(2, EventKind::Truncate { from: 2 })], &commit].concat();
+        assert_eq!(violated(&truncated), [CheckName::CommitQuorum]);
     }
 
     #[test]
-    fn a_node_goes_by_the_newest_configuration_in_its_own_log_or_snapshot() {
-        let commit = |index| (1, What::Commit { upto: at(1, 1, index) });
-        let founded = [(1, members(0, &[1, 2, 3], &[])), (1, append(at(1, 1, 1), 1))];
-        assert_eq!(violated(&[&founded[..], &[commit(1)]].concat()), [CheckName::CommitQuorum]);
+    fn node_uses_newest_configuration_in_its_log_or_snapshot() {
+        let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
+        let initial = [(1, members(0, &[1, 2, 3], &[])), (1, append(at(1, 1, 1), 1))];
+        assert_eq!(violated(&[&initial[..], &[commit(1)]].concat()), [CheckName::CommitQuorum]);
         let elsewhere = [(2, append(at(1, 1, 1), 1)), (2, append(at(1, 1, 2), 2)), (2, members(2, &[4, 5], &[]))];
-        assert_eq!(violated(&[&founded[..], &elsewhere, &[commit(1)]].concat()), [], "n1 has not heard of n4 and n5");
-        let snapshot = (1, What::SnapshotInstalled { upto: Some(at(1, 1, 3)), payload: 0 });
+        assert_eq!(
+            violated(&[&initial[..], &elsewhere, &[commit(1)]].concat()),
+            [],
+            "n1 does not know about n4 and n5"
+        );
+        let snapshot = (1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 3)), payload: 0 });
         let after = [snapshot, (1, append(at(1, 1, 4), 4)), (2, append(at(1, 1, 4), 4)), commit(4)];
-        assert_eq!(violated(&[&founded[..], &elsewhere, &after].concat()), [CheckName::CommitQuorum]);
+        assert_eq!(violated(&[&initial[..], &elsewhere, &after].concat()), [CheckName::CommitQuorum]);
     }
 }

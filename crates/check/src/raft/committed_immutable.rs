@@ -1,65 +1,73 @@
-//! Committed entries never change: no node commits, applies, snapshots over or discards a different one.
+//! Committed entries are immutable: no node commits, applies or snapshots a different entry, or discards a committed
+//! one.
 //!
-//! Raft paper, section 5.4 (a committed entry is durable; `CommittedLogReplicaConsistency` and `CommittedLogDurability`
-//! in TLA+ models of Raft). Violations are
-//! 1. a node learns that index i is committed with another entry than the one known to be committed there;
-//! 2. a snapshot or a purge ends at index i with another leader's entry;
-//! 3. a node truncates, or overwrites, an entry that is known to be committed.
+//! See the Raft paper, section 5.4, and `CommittedLogReplicaConsistency` and `CommittedLogDurability` in TLA+ models of
+//! Raft. The invariant is violated if:
 //!
-//! An *uncommitted* tail may be truncated at any time, even if a different entry is committed at the same index.
-//! So may a committed entry on a node that has heard of no leader as late as the one that committed it: an earlier leader's message,
-//! late, may still replace it there. Votes only grow, so that node had no part in the commitment.
-//! Entries that other nodes know to be committed may be truncated too, if the very next thing that the node does is to
-//! install a snapshot that covers them: openraft clears everything above its own commit position before it installs a
-//! snapshot over a conflicting tail.
+//! 1. A node learns of a commit at an index where a different entry is known to be committed.
+//! 2. A snapshot or purge ends at a committed index with an entry from a different leader.
+//! 3. A node truncates or overwrites an entry that is known to be committed.
+//!
+//! The following truncations are legal:
+//!
+//! * An *uncommitted* suffix may be truncated at any time, even if a different entry is committed at the same index.
+//! * A committed entry may be replaced by a delayed message from an earlier leader, on a node whose vote is below the
+//!   committing leader. Votes only increase, so that node was not part of the commit quorum.
+//! * Entries that only other nodes know to be committed may be truncated if the node's next event installs a snapshot
+//!   that covers them. openraft clears everything above its commit index before it installs a snapshot over a
+//!   conflicting suffix.
 
-use super::{LeaderId, Property, Replicas, seconds, violation};
+use super::{LeaderId, Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, HostId, LogPosition, What};
+use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
-/// See the module's header. What is known to be committed is in [`Replicas`].
+/// Checker for the immutability of the committed entries tracked in [`Replicas`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
-    /// Truncations that a snapshot must cover at once: the last committed index removed, and the violation otherwise.
+    /// Truncations that the node's next event must cover with a snapshot: the last committed index removed, and the
+    /// violation to report otherwise.
     uncovered: BTreeMap<HostId, (u64, Violation)>,
 }
 
 impl Property for CommittedImmutable {
     fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
         if let Some((last, violation)) = self.uncovered.remove(&event.host) {
-            match event.what {
-                What::Purge { upto } | What::SnapshotInstalled { upto: Some(upto), .. } if upto.index >= last => {}
+            match event.kind {
+                EventKind::Purge { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. }
+                    if upto.index >= last => {}
                 _ => return Some(violation),
             }
         }
-        match event.what {
-            What::Commit { upto } => before
-                .newly_committed(event.host, upto)
-                .find_map(|(index, leader, payload)| differs(event, before, index, leader, payload, "committed")),
-            What::ApplyEntry { at, payload, .. } => {
-                differs(event, before, at.index, at.into(), Some(payload), "applied")
+        match event.kind {
+            EventKind::Commit { upto } => {
+                before.newly_committed(event.host, upto).find_map(|(index, leader, payload)| {
+                    check_same_entry(event, before, index, leader, payload, "committed")
+                })
             }
-            What::SnapshotBuilt { upto: Some(upto), .. } => {
-                ends_elsewhere(event, before, upto, "built a snapshot up to")
+            EventKind::ApplyEntry { at, payload, .. } => {
+                check_same_entry(event, before, at.index, at.into(), Some(payload), "applied")
             }
-            What::SnapshotInstalled { upto: Some(upto), .. } => {
-                ends_elsewhere(event, before, upto, "installed a snapshot up to")
+            EventKind::SnapshotBuilt { upto: Some(upto), .. } => {
+                check_snapshot_end(event, before, upto, "built a snapshot up to")
             }
-            What::Purge { upto } => ends_elsewhere(event, before, upto, "purged its log up to"),
-            What::Truncate { from } => {
-                let (last, violation) = removes(event, before, from, "truncated")?;
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
+                check_snapshot_end(event, before, upto, "installed a snapshot up to")
+            }
+            EventKind::Purge { upto } => check_snapshot_end(event, before, upto, "purged its log up to"),
+            EventKind::Truncate { from } => {
+                let (last, violation) = check_removal(event, before, from, "truncated")?;
                 if before.node(event.host).commit.is_some_and(|commit| from <= commit) {
                     return Some(violation);
                 }
                 self.uncovered.insert(event.host, (last, violation));
                 None
             }
-            What::Append { at, payload, .. } => {
+            EventKind::Append { at, payload, .. } => {
                 let held = before.node(event.host).log.get(&at.index)?;
                 let replaced = held.leader != LeaderId::from(at) || held.payload != payload;
                 replaced
-                    .then(|| removes(event, before, at.index, "wrote over"))
+                    .then(|| check_removal(event, before, at.index, "overwrote"))
                     .flatten()
                     .map(|(_, violation)| violation)
             }
@@ -68,56 +76,57 @@ impl Property for CommittedImmutable {
     }
 }
 
-fn ends_elsewhere(event: &Event, before: &Replicas, upto: LogPosition, did: &str) -> Option<Violation> {
-    differs(event, before, upto.index, upto.into(), None, did)
+fn check_snapshot_end(event: &Event, before: &Replicas, upto: LogPosition, action: &str) -> Option<Violation> {
+    check_same_entry(event, before, upto.index, upto.into(), None, action)
 }
 
-/// The violation if index `index` is known to be committed with another entry.
-fn differs(
+/// Returns a violation if a different entry is known to be committed at `index`.
+fn check_same_entry(
     event: &Event,
     before: &Replicas,
     index: u64,
     leader: LeaderId,
     payload: Option<u64>,
-    did: &str,
+    action: &str,
 ) -> Option<Violation> {
     let known = before.committed.get(&index)?;
     let same_payload = payload.zip(known.payload).is_none_or(|(ours, theirs)| ours == theirs);
     if known.leader == leader && same_payload {
         return None;
     }
-    let sentence = format!(
-        "{} {did} index {index} from {leader} at {}, but {} knew another entry, from {}, to be committed there at {}",
+    let message = format!(
+        "{} {action} index {index} from {leader} at {}, but {} had seen a different entry from {} committed there at {}",
         event.host,
-        seconds(event.t_ns),
-        known.by,
+        format_seconds(event.t_ns),
+        known.reported_by,
         known.leader,
-        seconds(known.at_ns)
+        format_seconds(known.at_ns)
     );
-    let (nodes, terms) = ([event.host, known.by], [leader.term, known.leader.term]);
-    Some(violation(CheckName::CommittedImmutable, event, &nodes, &terms, sentence))
+    let (nodes, terms) = ([event.host, known.reported_by], [leader.term, known.leader.term]);
+    Some(violation(CheckName::CommittedImmutable, event, &nodes, &terms, message))
 }
 
-/// The violation if removing everything from index `from` on removes a committed entry, and the last such index.
-fn removes(event: &Event, before: &Replicas, from: u64, did: &str) -> Option<(u64, Violation)> {
+/// Checks the removal of all entries starting at `from`. If any is committed, returns the last such index and a
+/// violation.
+fn check_removal(event: &Event, before: &Replicas, from: u64, action: &str) -> Option<(u64, Violation)> {
     let node = before.node(event.host);
     let mut removed = node.log.range(from..).filter_map(|(index, held)| {
         let known = before.committed.get(index)?;
-        let is_behind = node.vote.zip(known.under).is_some_and(|((leader, _), under)| leader < under);
+        let is_behind = node.vote.zip(known.committed_under).is_some_and(|((leader, _), under)| leader < under);
         (known.leader == held.leader && !is_behind).then_some((*index, known))
     });
     let (index, known) = removed.next()?;
     let last = removed.next_back().map_or(index, |(last, _)| last);
-    let sentence = format!(
-        "{} {did} index {index} from {} at {}, which {} knew to be committed at {}",
+    let message = format!(
+        "{} {action} index {index} from {} at {}, which {} knew to be committed at {}",
         event.host,
         known.leader,
-        seconds(event.t_ns),
-        known.by,
-        seconds(known.at_ns)
+        format_seconds(event.t_ns),
+        known.reported_by,
+        format_seconds(known.at_ns)
     );
-    let (nodes, terms) = ([event.host, known.by], [known.leader.term]);
-    Some((last, violation(CheckName::CommittedImmutable, event, &nodes, &terms, sentence)))
+    let (nodes, terms) = ([event.host, known.reported_by], [known.leader.term]);
+    Some((last, violation(CheckName::CommittedImmutable, event, &nodes, &terms, message)))
 }
 
 #[cfg(test)]
@@ -125,38 +134,38 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
-    fn mutable(steps: &[(u16, What)]) -> bool {
+    fn is_violated(steps: &[(u16, EventKind)]) -> bool {
         violated(steps).contains(&CheckName::CommittedImmutable)
     }
 
-    fn two_entries_first_committed() -> Vec<(u16, What)> {
+    fn two_entries_first_committed() -> Vec<(u16, EventKind)> {
         vec![
             (1, append(at(1, 1, 1), 1)),
             (1, append(at(1, 1, 2), 2)),
             (2, append(at(1, 1, 1), 1)),
-            (1, What::Commit { upto: at(1, 1, 1) }),
+            (1, EventKind::Commit { upto: at(1, 1, 1) }),
         ]
     }
 
     #[test]
-    fn an_uncommitted_tail_may_go_and_a_different_one_too() {
+    fn uncommitted_or_conflicting_suffix_may_be_truncated() {
         let mut steps = two_entries_first_committed();
-        steps.push((1, What::Truncate { from: 2 }));
-        steps.extend([(3, append(at(0, 3, 1), 9)), (3, What::Truncate { from: 1 })]);
+        steps.push((1, EventKind::Truncate { from: 2 }));
+        steps.extend([(3, append(at(0, 3, 1), 9)), (3, EventKind::Truncate { from: 1 })]);
         steps.extend([
-            (2, What::Commit { upto: at(1, 1, 1) }),
-            (2, What::SnapshotBuilt { upto: Some(at(1, 1, 1)), payload: None }),
+            (2, EventKind::Commit { upto: at(1, 1, 1) }),
+            (2, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 1)), payload: None }),
         ]);
-        steps.push((2, What::Purge { upto: at(1, 1, 1) }));
+        steps.push((2, EventKind::Purge { upto: at(1, 1, 1) }));
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
-    fn truncating_or_writing_over_a_committed_entry_is_caught() {
+    fn truncating_or_overwriting_committed_entry_is_detected() {
         for last in [
-            vec![(1, What::Truncate { from: 1 })],
-            vec![(2, What::Truncate { from: 1 }), (2, append(at(2, 2, 1), 5))], // it does not know yet, but n1 does
-            vec![(2, What::Truncate { from: 1 }), (2, What::Crash)],
+            vec![(1, EventKind::Truncate { from: 1 })],
+            vec![(2, EventKind::Truncate { from: 1 }), (2, append(at(2, 2, 1), 5))], // only n1 knows of the commit
+            vec![(2, EventKind::Truncate { from: 1 }), (2, EventKind::Crash)],
             vec![(1, append(at(2, 2, 1), 5))],
             vec![(1, append(at(2, 2, 1), 1))], // the same payload
         ] {
@@ -164,21 +173,23 @@ mod tests {
             assert_eq!(violated(&steps), [CheckName::CommittedImmutable], "{steps:?}");
         }
         assert!(
-            mutable(&[two_entries_first_committed(), vec![(1, append(at(1, 1, 1), 5))]].concat()),
-            "another payload"
+            is_violated(&[two_entries_first_committed(), vec![(1, append(at(1, 1, 1), 5))]].concat()),
+            "different payload"
         );
     }
 
-    /// n2 commits n1's entry in term 3. n3 has it too, and gets an entry that n4 sent when it led before n2.
+    /// n2 commits n1's entry in term 3. n3 also holds the entry, and then receives a delayed entry from n4, an earlier
+    /// leader.
     #[test]
-    fn a_late_message_of_an_earlier_leader_may_replace_what_its_node_had_no_part_in() {
+    fn earlier_leader_may_overwrite_entry_outside_commit_quorum() {
         let truncates = |term, candidate| {
             let entry = append(at(1, 1, 1), 1);
-            let committed = [(2, entry), (3, entry), (2, vote(3, 2, true)), (2, What::Commit { upto: at(1, 1, 1) })];
-            mutable(
+            let committed =
+                [(2, entry), (3, entry), (2, vote(3, 2, true)), (2, EventKind::Commit { upto: at(1, 1, 1) })];
+            is_violated(
                 &[
                     &committed[..],
-                    &[(3, vote(term, candidate, true)), (3, What::Truncate { from: 1 }), (3, What::Crash)],
+                    &[(3, vote(term, candidate, true)), (3, EventKind::Truncate { from: 1 }), (3, EventKind::Crash)],
                 ]
                 .concat(),
             )
@@ -188,41 +199,42 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_may_take_the_place_of_what_its_node_did_not_know_to_be_committed() {
-        let snapshot = |index| What::SnapshotInstalled { upto: Some(at(1, 1, index)), payload: 0 };
+    fn snapshot_may_replace_entries_not_locally_known_as_committed() {
+        let snapshot = |index| EventKind::SnapshotInstalled { upto: Some(at(1, 1, index)), payload: 0 };
         let steps = |node, index| {
-            let replaced = vec![(node, What::Truncate { from: 1 }), (3, What::Start), (node, snapshot(index))];
+            let replaced =
+                vec![(node, EventKind::Truncate { from: 1 }), (3, EventKind::Start), (node, snapshot(index))];
             [two_entries_first_committed(), replaced].concat()
         };
         assert_eq!(violated(&steps(2, 1)), []);
-        assert!(mutable(&steps(2, 0)), "it covers too little");
-        assert!(mutable(&steps(1, 1)), "n1 knew");
+        assert!(is_violated(&steps(2, 0)), "the snapshot does not cover the entry");
+        assert!(is_violated(&steps(1, 1)), "n1 knew of the commit");
     }
 
     #[test]
-    fn committing_or_covering_something_else_is_caught() {
+    fn committing_or_snapshotting_different_entry_is_detected() {
         for step in [
-            What::Commit { upto: at(2, 3, 1) },
+            EventKind::Commit { upto: at(2, 3, 1) },
             apply(at(2, 3, 1), 1),
             apply(at(1, 1, 1), 5),
-            What::Purge { upto: at(2, 3, 1) },
-            What::SnapshotBuilt { upto: Some(at(2, 3, 1)), payload: None },
-            What::SnapshotInstalled { upto: Some(at(2, 3, 1)), payload: 0 },
+            EventKind::Purge { upto: at(2, 3, 1) },
+            EventKind::SnapshotBuilt { upto: Some(at(2, 3, 1)), payload: None },
+            EventKind::SnapshotInstalled { upto: Some(at(2, 3, 1)), payload: 0 },
         ] {
             let mut steps = two_entries_first_committed();
             steps.push((3, step));
-            assert!(mutable(&steps), "{step:?}");
+            assert!(is_violated(&steps), "{step:?}");
         }
     }
 
     #[test]
-    fn a_difference_below_the_reported_position_is_caught() {
+    fn mismatch_below_commit_index_is_detected() {
         let mut steps = two_entries_first_committed();
         steps.extend([
             (3, append(at(0, 3, 1), 9)),
             (3, append(at(2, 2, 2), 3)),
-            (3, What::Commit { upto: at(2, 2, 2) }),
+            (3, EventKind::Commit { upto: at(2, 2, 2) }),
         ]);
-        assert!(mutable(&steps));
+        assert!(is_violated(&steps));
     }
 }

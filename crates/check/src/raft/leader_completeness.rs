@@ -1,17 +1,18 @@
 //! Leader completeness: an entry committed under one leader is in the log of every higher leader.
 //!
-//! Raft paper, section 5.4 and figure 3 (`LeaderCompleteness` in `raft.tla`). When a node wins an election, its log (or
-//! its snapshot) must hold every entry already known to be committed under a lower leader id. "Under" is taken from the
-//! vote of the node that learned of the commitment, which is the committing leader's or a later one: it can only
-//! excuse, never accuse. So a delayed candidate that wins after a higher leader has committed entries need not have
-//! those.
+//! See the Raft paper, section 5.4 and figure 3, and `LeaderCompleteness` in `raft.tla`. When a node wins an election,
+//! its log or snapshot must hold every entry known to be committed under a lower leader ID. A delayed candidate that
+//! wins after a higher leader therefore need not hold that leader's entries.
+//!
+//! The committing leader is inferred from the vote of the node that learned of the commit. That vote is an upper bound,
+//! so the check may miss a violation but never reports a false one.
 
-use super::{LeaderId, Property, Replicas, seconds, violation};
+use super::{LeaderId, Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, What};
+use schism_trace::{Event, EventKind};
 use std::collections::BTreeSet;
 
-/// See the module's header.
+/// Checker for the leader completeness invariant.
 #[derive(Default)]
 pub(crate) struct LeaderCompleteness {
     won: BTreeSet<LeaderId>,
@@ -19,28 +20,28 @@ pub(crate) struct LeaderCompleteness {
 
 impl Property for LeaderCompleteness {
     fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
-        let What::Vote { term, candidate, committed: true } = event.what else { return None };
+        let EventKind::Vote { term, candidate, committed: true } = event.kind else { return None };
         let leader = LeaderId { term, node: candidate };
         if candidate != event.host || !self.won.insert(leader) {
             return None;
         }
         let winner = before.node(event.host);
-        // Below the snapshot there is no log left to compare with.
+        // Entries covered by the snapshot cannot be compared.
         let from = winner.covered.map_or(0, |covered| covered.index + 1);
         let missing = before.committed.range(from..).find(|(index, entry)| {
-            entry.under.is_some_and(|under| under < leader)
+            entry.committed_under.is_some_and(|under| under < leader)
                 && winner.log.get(index).map_or(!winner.may_hold(**index), |held| held.leader != entry.leader)
         });
         let (index, entry) = missing?;
-        let sentence = format!(
+        let message = format!(
             "{leader} was elected at {} without index {index} from {}, which {} knew to be committed at {}",
-            seconds(event.t_ns),
+            format_seconds(event.t_ns),
             entry.leader,
-            entry.by,
-            seconds(entry.at_ns)
+            entry.reported_by,
+            format_seconds(entry.at_ns)
         );
         let (nodes, terms) = ([candidate, entry.leader.node], [term, entry.leader.term]);
-        Some(violation(CheckName::LeaderCompleteness, event, &nodes, &terms, sentence))
+        Some(violation(CheckName::LeaderCompleteness, event, &nodes, &terms, message))
     }
 }
 
@@ -49,8 +50,8 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
-    /// n1 leads term 1 and commits index 1 on itself and n2.
-    fn committed_in_term_1() -> Vec<(u16, What)> {
+    /// Returns events in which n1 leads term 1 and commits index 1 on itself and n2.
+    fn committed_in_term_1() -> Vec<(u16, EventKind)> {
         vec![
             (1, vote(1, 1, false)),
             (2, vote(1, 1, false)),
@@ -58,19 +59,19 @@ mod tests {
             (1, append(at(1, 1, 1), 7)),
             (2, vote(1, 1, true)),
             (2, append(at(1, 1, 1), 7)),
-            (1, What::Commit { upto: at(1, 1, 1) }),
+            (1, EventKind::Commit { upto: at(1, 1, 1) }),
         ]
     }
 
     #[test]
-    fn a_winner_without_a_committed_entry_is_caught() {
+    fn leader_missing_committed_entry_is_detected() {
         let mut steps = committed_in_term_1();
         steps.extend([(3, vote(2, 3, false)), (4, vote(2, 3, false)), (3, vote(2, 3, true))]);
         assert_eq!(violated(&steps), [CheckName::LeaderCompleteness]);
     }
 
     #[test]
-    fn a_winner_with_another_entry_in_its_place_is_caught() {
+    fn leader_with_conflicting_entry_is_detected() {
         let mut steps = vec![(3, append(at(0, 3, 1), 9))];
         steps.extend(committed_in_term_1());
         steps.extend([(3, vote(2, 3, false)), (3, vote(2, 3, true))]);
@@ -78,23 +79,24 @@ mod tests {
     }
 
     #[test]
-    fn a_winner_that_holds_it_in_log_or_snapshot_passes() {
+    fn leader_with_entry_in_log_or_snapshot_passes() {
         let mut steps = committed_in_term_1();
         steps.extend([(2, vote(2, 2, false)), (2, vote(2, 2, true))]);
-        steps.push((3, What::SnapshotInstalled { upto: Some(at(1, 1, 1)), payload: 0 }));
+        steps.push((3, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 1)), payload: 0 }));
         steps.extend([(3, vote(3, 3, false)), (3, vote(3, 3, true))]);
-        steps.push((4, vote(3, 3, true))); // a follower, which need not have it
+        steps.push((4, vote(3, 3, true))); // a follower need not hold the entry
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
-    fn a_winner_is_not_asked_for_what_was_committed_under_itself() {
-        let learned = [(2, vote(1, 1, true)), (2, append(at(1, 1, 1), 7)), (2, What::Commit { upto: at(1, 1, 1) })];
+    fn entries_committed_under_same_leader_are_exempt() {
+        let learned =
+            [(2, vote(1, 1, true)), (2, append(at(1, 1, 1), 7)), (2, EventKind::Commit { upto: at(1, 1, 1) })];
         assert_eq!(violated(&[&learned[..], &[(1, vote(1, 1, true))]].concat()), []);
     }
 
     #[test]
-    fn a_delayed_lower_candidate_is_not_asked_for_later_commits() {
+    fn delayed_lower_candidate_need_not_hold_later_commits() {
         let mut steps = vec![(3, vote(0, 3, false)), (4, vote(0, 3, false))];
         steps.extend(committed_in_term_1());
         steps.push((3, vote(0, 3, true)));
@@ -102,8 +104,8 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_was_committed_under_the_lowest_leader_that_any_node_knew_with_it() {
-        let commit = What::Commit { upto: at(1, 1, 1) };
+    fn commit_is_attributed_to_lowest_reported_leader() {
+        let commit = EventKind::Commit { upto: at(1, 1, 1) };
         let late = [(1, append(at(1, 1, 1), 7)), (1, vote(2, 2, false)), (1, commit)];
         let early = [(3, append(at(1, 1, 1), 7)), (3, vote(1, 1, true)), (3, commit)];
         let won = [(2, vote(2, 2, true))];

@@ -1,59 +1,60 @@
 //! Log matching: an entry's index and leader determine its payload and everything before it.
 //!
-//! Raft paper, section 5.3 and figure 3 (`LogMatching` in `raft.tla`). Checked by induction: whenever a node appends
-//! (index, leader), the payload, and the leader of the entry just before it, must be what every other node had there,
-//! at any time. That takes one look-up per append instead of comparing logs.
+//! See the Raft paper, section 5.3 and figure 3, and `LogMatching` in `raft.tla`. The invariant is checked by
+//! induction. Whenever a node appends (index, leader), the payload and the leader of the preceding entry must match
+//! what every other node has ever held there. This costs one lookup per append and avoids comparing logs.
 
-use super::{LeaderId, Property, Replicas, seconds, violation};
+use super::{LeaderId, Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, HostId, What};
+use schism_trace::{Event, EventKind, HostId};
 use std::collections::BTreeMap;
 
 /// The first entry seen at an index for one leader.
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct SeenEntry {
     leader: LeaderId,
     payload: u64,
-    /// The leader of the entry just before, if known.
+    /// The leader of the preceding entry, if known.
     previous: Option<LeaderId>,
     by: HostId,
 }
 
-/// See the module's header.
+/// Checker for the log matching invariant.
 #[derive(Default)]
 pub(crate) struct LogMatching {
-    /// By index; nearly always one leader an index.
-    seen: BTreeMap<u64, Vec<Seen>>,
+    /// Entries by index. An index almost always has a single leader.
+    seen: BTreeMap<u64, Vec<SeenEntry>>,
 }
 
 impl Property for LogMatching {
     fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
-        let What::Append { at, payload, .. } = event.what else { return None };
+        let EventKind::Append { at, payload, .. } = event.kind else { return None };
         let leader = LeaderId::from(at);
         let previous = at.index.checked_sub(1).and_then(|index| before.node(event.host).leader_at(index));
         let seen = self.seen.entry(at.index).or_default();
         let Some(first) = seen.iter_mut().find(|seen| seen.leader == leader) else {
-            seen.push(Seen { leader, payload, previous, by: event.host });
+            seen.push(SeenEntry { leader, payload, previous, by: event.host });
             return None;
         };
         let nodes = [first.by, event.host];
         if first.payload != payload {
-            let sentence = format!(
-                "{} and {} hold different entries at index {} from one leader, {leader}, since {}",
+            let message = format!(
+                "{} and {} hold different entries at index {} from the same leader, {leader}, as of {}",
                 first.by,
                 event.host,
                 at.index,
-                seconds(event.t_ns)
+                format_seconds(event.t_ns)
             );
-            return Some(violation(CheckName::LogMatching, event, &nodes, &[at.term], sentence));
+            return Some(violation(CheckName::LogMatching, event, &nodes, &[at.term], message));
         }
         match (first.previous, previous) {
             (Some(theirs), Some(ours)) if theirs != ours => {
-                let sentence = format!(
-                    "{} and {} agree on index {} (from {leader}) but not on the entry before it: from {theirs} and from {ours}",
+                let message = format!(
+                    "{} and {} agree on index {} (from {leader}), but their preceding entries are from {theirs} \
+                     and {ours}",
                     first.by, event.host, at.index
                 );
-                Some(violation(CheckName::LogMatching, event, &nodes, &[theirs.term, ours.term], sentence))
+                Some(violation(CheckName::LogMatching, event, &nodes, &[theirs.term, ours.term], message))
             }
             (None, Some(_)) => {
                 first.previous = previous;
@@ -74,9 +75,9 @@ mod tests {
         let steps = [
             (1, append(at(1, 1, 1), 1)),
             (2, append(at(2, 2, 1), 2)),
-            (1, What::Truncate { from: 1 }),
+            (1, EventKind::Truncate { from: 1 }),
             (1, append(at(2, 2, 1), 2)),
-            (3, What::SnapshotInstalled { upto: Some(at(2, 2, 1)), payload: 0 }),
+            (3, EventKind::SnapshotInstalled { upto: Some(at(2, 2, 1)), payload: 0 }),
             (1, append(at(2, 2, 2), 3)),
             (3, append(at(2, 2, 2), 3)),
         ];
@@ -84,12 +85,12 @@ mod tests {
     }
 
     #[test]
-    fn one_leader_with_two_payloads_at_an_index_is_caught() {
+    fn two_payloads_from_one_leader_at_one_index_are_detected() {
         assert_eq!(violated(&[(1, append(at(1, 1, 1), 1)), (2, append(at(1, 1, 1), 2))]), [CheckName::LogMatching]);
     }
 
     #[test]
-    fn agreement_over_a_different_past_is_caught() {
+    fn same_entry_with_different_prefix_is_detected() {
         let steps = [
             (1, append(at(1, 1, 1), 1)),
             (2, append(at(2, 2, 1), 2)),
@@ -100,20 +101,19 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_a_different_past_is_caught() {
+    fn snapshot_with_different_prefix_is_detected() {
         let steps = [
             (1, append(at(1, 1, 1), 1)),
             (1, append(at(3, 3, 2), 5)),
-            (2, What::SnapshotInstalled { upto: Some(at(2, 2, 1)), payload: 0 }),
+            (2, EventKind::SnapshotInstalled { upto: Some(at(2, 2, 1)), payload: 0 }),
             (2, append(at(3, 3, 2), 5)),
         ];
         assert_eq!(violated(&steps), [CheckName::LogMatching]);
     }
 
-    /// n3 appends the entry first, but its previous entry is unknown. That proves nothing; what other nodes had there
-    /// counts.
+    /// n3 appends the entry first, but its preceding entry is unknown, so only the other nodes are compared.
     #[test]
-    fn the_past_of_an_entry_is_learned_from_whoever_knows_it_first() {
+    fn preceding_entry_is_taken_from_first_node_that_knows_it() {
         let unknown = (3, append(at(3, 3, 2), 5));
         let one = [unknown, (1, append(at(1, 1, 1), 1)), (1, append(at(3, 3, 2), 5))];
         assert_eq!(violated(&one), []);

@@ -1,63 +1,71 @@
-//! Monotonicity: a node's vote, commit position and apply position never go back.
+//! Monotonicity: a node's vote, commit index and applied index never decrease.
 //!
-//! Raft paper, figure 2 (`currentTerm` increases monotonically and is durable; `commitIndex` and `lastApplied` increase
-//! monotonically in memory). The vote may not go back even across restarts. The commit and apply positions are in
-//! memory: after a restart they may start again from the snapshot, or from 0.
+//! In figure 2 of the Raft paper, `currentTerm` is monotonic and persistent, whereas `commitIndex` and `lastApplied`
+//! are monotonic and volatile. The vote must therefore not regress even across restarts, but the commit and applied
+//! indices may restart from the snapshot or from 0.
 
-use super::{Property, Replicas, seconds, violation};
+use super::{Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, HostId, LogPosition, What};
+use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
-/// See the module's header.
+/// Checker for the monotonicity invariant.
 #[derive(Default)]
 pub(crate) struct Monotonic {
-    /// The last index that each node applied, or got by snapshot, in its current incarnation.
+    /// The last index that each node applied or installed from a snapshot in its current incarnation.
     applied: BTreeMap<HostId, u64>,
 }
 
 impl Monotonic {
-    fn applied(&mut self, event: &Event, at: LogPosition, allowed: impl Fn(u64, u64) -> bool) -> Option<Violation> {
+    fn record_applied(
+        &mut self,
+        event: &Event,
+        at: LogPosition,
+        allowed: impl Fn(u64, u64) -> bool,
+    ) -> Option<Violation> {
         let last = self.applied.insert(event.host, at.index)?;
-        (!allowed(last, at.index)).then(|| back(event, "apply position", last, at.index))
+        (!allowed(last, at.index)).then(|| regression(event, "applied index", last, at.index))
     }
 }
 
 impl Property for Monotonic {
     fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
-        match event.what {
-            What::Vote { term, candidate, committed } => {
+        match event.kind {
+            EventKind::Vote { term, candidate, committed } => {
                 let (leader, was_committed) = before.node(event.host).vote?;
-                let back = (term, candidate, committed) < (leader.term, leader.node, was_committed);
-                back.then(|| {
-                    let sentence = format!(
+                let has_regressed = (term, candidate, committed) < (leader.term, leader.node, was_committed);
+                has_regressed.then(|| {
+                    let message = format!(
                         "{} voted for {candidate} in term {term} at {}, after it had voted for {leader}",
                         event.host,
-                        seconds(event.t_ns)
+                        format_seconds(event.t_ns)
                     );
-                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], sentence)
+                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], message)
                 })
             }
-            What::SurvivingLog { term, candidate, .. } => {
+            EventKind::SurvivingLog { term, candidate, .. } => {
                 let (leader, was_committed) = before.node(event.host).vote?;
-                // Of a leader that a quorum has elected only the term must be known.
-                let back = term < leader.term || term == leader.term && !was_committed && candidate < leader.node;
-                back.then(|| {
-                    let sentence = format!(
-                        "{} would have forgotten its vote for {leader} had its power gone at {}",
+                // For a committed vote, only the term must be durable.
+                let has_regressed =
+                    term < leader.term || term == leader.term && !was_committed && candidate < leader.node;
+                has_regressed.then(|| {
+                    let message = format!(
+                        "{} would have lost its vote for {leader} after a power loss at {}",
                         event.host,
-                        seconds(event.t_ns)
+                        format_seconds(event.t_ns)
                     );
-                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], sentence)
+                    violation(CheckName::Monotonic, event, &[event.host], &[leader.term, term], message)
                 })
             }
-            What::Commit { upto } => {
+            EventKind::Commit { upto } => {
                 let last = before.node(event.host).commit?;
-                (upto.index < last).then(|| back(event, "commit position", last, upto.index))
+                (upto.index < last).then(|| regression(event, "commit index", last, upto.index))
             }
-            What::ApplyEntry { at, .. } => self.applied(event, at, |last, now| now > last),
-            What::SnapshotInstalled { upto: Some(upto), .. } => self.applied(event, upto, |last, now| now >= last),
-            What::Start => {
+            EventKind::ApplyEntry { at, .. } => self.record_applied(event, at, |last, now| now > last),
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
+                self.record_applied(event, upto, |last, now| now >= last)
+            }
+            EventKind::Start => {
                 self.applied.remove(&event.host);
                 None
             }
@@ -66,9 +74,10 @@ impl Property for Monotonic {
     }
 }
 
-fn back(event: &Event, what: &str, last: u64, now: u64) -> Violation {
-    let sentence = format!("the {what} of {} went from {last} to {now} at {}", event.host, seconds(event.t_ns));
-    violation(CheckName::Monotonic, event, &[event.host], &[], sentence)
+fn regression(event: &Event, description: &str, last: u64, now: u64) -> Violation {
+    let message =
+        format!("the {description} of {} went from {last} to {now} at {}", event.host, format_seconds(event.t_ns));
+    violation(CheckName::Monotonic, event, &[event.host], &[], message)
 }
 
 #[cfg(test)]
@@ -76,52 +85,52 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
-    fn goes_back(steps: &[(u16, What)]) -> bool {
+    fn regresses(steps: &[(u16, EventKind)]) -> bool {
         violated(steps).contains(&CheckName::Monotonic)
     }
 
     #[test]
-    fn positions_may_start_again_after_a_restart_but_not_before() {
-        let commit = |index| (1, What::Commit { upto: at(1, 1, index) });
-        let restart = [(1, What::Crash), (1, What::Start)];
-        let steps = |middle: &[(u16, What)], last| [&[commit(2)][..], middle, &[last]].concat();
-        assert!(!goes_back(&steps(&restart, commit(1))));
-        assert!(goes_back(&steps(&[], commit(1))));
-        assert!(!goes_back(&steps(&[], commit(2))), "saying the same twice is no step back");
+    fn indices_may_reset_only_after_restart() {
+        let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
+        let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
+        let steps = |middle: &[(u16, EventKind)], last| [&[commit(2)][..], middle, &[last]].concat();
+        assert!(!regresses(&steps(&restart, commit(1))));
+        assert!(regresses(&steps(&[], commit(1))));
+        assert!(!regresses(&steps(&[], commit(2))), "repeating the commit index is not a regression");
 
         let apply = |index| (1, apply(at(1, 1, index), index));
-        let steps = |middle: &[(u16, What)], last| [&[apply(1), apply(2)][..], middle, &[last]].concat();
-        assert!(!goes_back(&steps(&restart, apply(1))));
-        assert!(goes_back(&steps(&[], apply(1))));
-        assert!(goes_back(&steps(&[], apply(2))), "an entry applied twice in one life");
-        let snapshot = |index| (1, What::SnapshotInstalled { upto: Some(at(1, 1, index)), payload: 0 });
-        assert!(!goes_back(&steps(&[], snapshot(5))));
-        assert!(!goes_back(&steps(&[], snapshot(2))), "of what it has applied already");
-        assert!(goes_back(&steps(&[], snapshot(1))));
+        let steps = |middle: &[(u16, EventKind)], last| [&[apply(1), apply(2)][..], middle, &[last]].concat();
+        assert!(!regresses(&steps(&restart, apply(1))));
+        assert!(regresses(&steps(&[], apply(1))));
+        assert!(regresses(&steps(&[], apply(2))), "an entry was applied twice in one incarnation");
+        let snapshot = |index| (1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, index)), payload: 0 });
+        assert!(!regresses(&steps(&[], snapshot(5))));
+        assert!(!regresses(&steps(&[], snapshot(2))), "the snapshot ends at the applied index");
+        assert!(regresses(&steps(&[], snapshot(1))));
     }
 
     #[test]
-    fn a_vote_may_not_go_back_even_across_a_restart() {
-        let restart = [(1, What::Crash), (1, What::Start)];
+    fn vote_must_not_regress_across_restart() {
+        let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
         let steps = |last| [&[(1, vote(2, 2, true))][..], &restart, &[(1, last)]].concat();
-        assert!(!goes_back(&steps(vote(2, 3, false))), "a higher leader id of the same term");
-        assert!(!goes_back(&steps(vote(2, 2, true))));
-        assert!(goes_back(&steps(vote(2, 2, false))));
-        assert!(goes_back(&steps(vote(2, 1, true))));
-        assert!(goes_back(&steps(vote(1, 3, true))));
+        assert!(!regresses(&steps(vote(2, 3, false))), "a higher leader ID in the same term");
+        assert!(!regresses(&steps(vote(2, 2, true))));
+        assert!(regresses(&steps(vote(2, 2, false))));
+        assert!(regresses(&steps(vote(2, 1, true))));
+        assert!(regresses(&steps(vote(1, 3, true))));
     }
 
     #[test]
-    fn a_vote_that_a_power_loss_would_take_is_as_good_as_forgotten() {
-        let surviving = |term, candidate| (1, What::SurvivingLog { term, candidate: n(candidate), last: None });
-        let granted = |left| goes_back(&[(1, vote(2, 2, false)), left]);
+    fn vote_that_would_not_survive_power_loss_is_a_violation() {
+        let surviving = |term, candidate| (1, EventKind::SurvivingLog { term, candidate: n(candidate), last: None });
+        let granted = |left| regresses(&[(1, vote(2, 2, false)), left]);
         assert!(!granted(surviving(2, 2)));
-        assert!(!granted(surviving(2, 3)), "a newer one is on its way to the disk");
+        assert!(!granted(surviving(2, 3)), "the write of a newer vote is in flight");
         assert!(!granted(surviving(3, 1)));
         assert!(granted(surviving(2, 1)));
         assert!(granted(surviving(1, 3)));
-        let elected = |left| goes_back(&[(1, vote(2, 2, true)), left]);
-        assert!(!elected(surviving(2, 0)), "the quorum that elected it remembers");
+        let elected = |left| regresses(&[(1, vote(2, 2, true)), left]);
+        assert!(!elected(surviving(2, 0)), "the electing quorum has persisted the vote");
         assert!(elected(surviving(1, 3)));
     }
 }

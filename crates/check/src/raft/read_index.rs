@@ -1,74 +1,74 @@
-//! ReadIndex: a leader answers a read from a state that has everything which was acknowledged before it was asked.
+//! ReadIndex: a leader serves a read from a state that includes every write acknowledged before the read was invoked.
 //!
-//! Raft dissertation, section 6.4: a leader that answers a read without a log entry notes its commit index, has a majority
-//! confirm that it leads, and waits until it has applied that much. Whoever skips a step is found out by a client only if the
-//! key that it reads was just written. Here every write counts, whatever its key.
+//! To serve a read without a log entry, a leader records its commit index, confirms its leadership with a majority, and
+//! waits until it has applied that index (Raft dissertation, section 6.4). A client notices a skipped step only if it
+//! reads a key that was just written. This check considers all writes, regardless of key.
 //!
-//! A node that never led is not judged: it may offer reads that are allowed to be old.
+//! Nodes that have never been leader are not checked, because they may offer explicitly stale reads.
 
-use super::{Property, Replicas, seconds, violation};
+use super::{Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::kv::Tag;
-use schism_trace::{Event, HostId, Role, What};
+use schism_trace::kv::RequestId;
+use schism_trace::{Event, EventKind, HostId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A write that was acknowledged.
+/// An acknowledged write.
 #[derive(Clone, Copy)]
-struct Acknowledged {
-    /// Its index.
+struct AcknowledgedWrite {
+    /// The log index of the write.
     index: u64,
-    /// By whom.
+    /// The node that acknowledged the write.
     by: HostId,
-    /// When.
+    /// The time of the acknowledgement.
     at_ns: u64,
 }
 
-/// See the module's header.
+/// Checker for the ReadIndex invariant.
 #[derive(Default)]
 pub(crate) struct ReadIndex {
-    /// The entry through which a command took effect.
-    effects: BTreeMap<Tag, u64>,
-    /// The two highest acknowledged writes: of two events at one instant, neither is before the other.
-    highest: [Option<Acknowledged>; 2],
-    /// The highest write that was acknowledged when an operation was first asked for, and the operation's id if it has one.
-    asked: BTreeMap<Tag, (Acknowledged, Option<u32>)>,
-    /// How much each process has applied.
+    /// The log index at which each command took effect.
+    effects: BTreeMap<RequestId, u64>,
+    /// The two highest acknowledged writes. Two are kept because events with equal timestamps are concurrent.
+    highest: [Option<AcknowledgedWrite>; 2],
+    /// For each request, the highest write acknowledged before its first invocation, and its operation ID, if any.
+    requests: BTreeMap<RequestId, (AcknowledgedWrite, Option<u32>)>,
+    /// The last applied index of each process.
     applied: BTreeMap<HostId, u64>,
-    /// The processes that have led.
-    led: BTreeSet<HostId>,
+    /// The processes that have been leader.
+    leaders: BTreeSet<HostId>,
 }
 
 impl ReadIndex {
-    fn asked(&mut self, event: &Event, tag: Tag, operation: Option<u32>) {
+    fn record_request(&mut self, event: &Event, tag: RequestId, operation: Option<u32>) {
         let before = self.highest.iter().rev().flatten().find(|write| write.at_ns < event.t_ns);
         if let Some(before) = before {
-            self.asked.entry(tag).or_insert((*before, operation));
+            self.requests.entry(tag).or_insert((*before, operation));
         }
     }
 
-    fn acknowledged(&mut self, event: &Event, tag: Tag, term: u64) -> Option<Violation> {
+    fn check_acknowledgement(&mut self, event: &Event, tag: RequestId, term: u64) -> Option<Violation> {
         if let Some(index) = self.effects.get(&tag) {
             if self.highest[1].is_none_or(|highest| highest.index < *index) {
-                let next = Acknowledged { index: *index, by: event.host, at_ns: event.t_ns };
+                let next = AcknowledgedWrite { index: *index, by: event.host, at_ns: event.t_ns };
                 self.highest = [self.highest[1], Some(next)];
             }
             return None;
         }
-        let (wanted, operation) = *self.asked.get(&tag)?;
+        let (required, operation) = *self.requests.get(&tag)?;
         let applied = self.applied.get(&event.host).copied().unwrap_or(0);
-        if applied >= wanted.index || !self.led.contains(&event.host) {
+        if applied >= required.index || !self.leaders.contains(&event.host) {
             return None;
         }
-        let sentence = format!(
-            "{} answered a read at {} with entries applied up to index {applied}, but {} had acknowledged index {} at {}, \
-             before the read began",
+        let message = format!(
+            "{} served a read at {} with entries applied up to index {applied}, but {} had acknowledged index {} \
+             at {}, before the read started",
             event.host,
-            seconds(event.t_ns),
-            wanted.by,
-            wanted.index,
-            seconds(wanted.at_ns)
+            format_seconds(event.t_ns),
+            required.by,
+            required.index,
+            format_seconds(required.at_ns)
         );
-        let mut found = violation(CheckName::ReadIndex, event, &[event.host, wanted.by], &[term], sentence);
+        let mut found = violation(CheckName::ReadIndex, event, &[event.host, required.by], &[term], message);
         found.certificate.operations.extend(operation);
         Some(found)
     }
@@ -77,19 +77,21 @@ impl ReadIndex {
 impl Property for ReadIndex {
     fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
         let node = event.host;
-        match event.what {
-            What::Invoke { tag, operation, .. } => self.asked(event, tag, Some(operation)),
-            What::Ask { tag, .. } => self.asked(event, tag, None),
-            What::Apply { tag, entry: Some(at), .. } => {
-                self.effects.entry(tag).or_insert(at.index);
+        match event.kind {
+            EventKind::Invoke { request_id, operation, .. } => self.record_request(event, request_id, Some(operation)),
+            EventKind::Ask { request_id, .. } => self.record_request(event, request_id, None),
+            EventKind::Apply { request_id, entry: Some(at), .. } => {
+                self.effects.entry(request_id).or_insert(at.index);
             }
-            What::ApplyEntry { at, .. } => drop(self.applied.insert(node, at.index)),
-            What::SnapshotInstalled { upto, .. } | What::Restored { upto } => {
+            EventKind::ApplyEntry { at, .. } => drop(self.applied.insert(node, at.index)),
+            EventKind::SnapshotInstalled { upto, .. } | EventKind::Restored { upto } => {
                 self.applied.insert(node, upto.map_or(0, |upto| upto.index));
             }
-            What::Role { role: Role::Primary, .. } => drop(self.led.insert(node)),
-            What::Crash => drop((self.led.remove(&node), self.applied.remove(&node))),
-            What::Acknowledge { tag, term, .. } => return self.acknowledged(event, tag, term),
+            EventKind::Role { role: Role::Leader, .. } => drop(self.leaders.insert(node)),
+            EventKind::Crash => drop((self.leaders.remove(&node), self.applied.remove(&node))),
+            EventKind::Acknowledge { request_id, term, .. } => {
+                return self.check_acknowledgement(event, request_id, term);
+            }
             _ => {}
         }
         None
@@ -100,85 +102,93 @@ impl Property for ReadIndex {
 mod tests {
     use super::super::{check, testing::*};
     use super::*;
-    use schism_trace::Scope;
+    use schism_trace::KeyScope;
     use schism_trace::kv::Key;
 
     const CLIENT: u16 = 5;
 
-    fn tag(session: u64) -> Tag {
-        Tag { session, sequence: 1 }
+    fn tag(session: u64) -> RequestId {
+        RequestId { session, sequence: 1 }
     }
 
-    fn ask(session: u64) -> (u16, What) {
-        (CLIENT, What::Invoke { operation: session as u32, client: 0, tag: tag(session) })
+    fn invoke(session: u64) -> (u16, EventKind) {
+        (CLIENT, EventKind::Invoke { operation: session as u32, client: 0, request_id: tag(session) })
     }
 
-    fn answer(node: u16, session: u64) -> (u16, What) {
-        (node, What::Acknowledge { tag: tag(session), key: Key(session as u32), term: 1 })
+    fn acknowledge(node: u16, session: u64) -> (u16, EventKind) {
+        (node, EventKind::Acknowledge { request_id: tag(session), key: Key(session as u32), term: 1 })
     }
 
-    fn lead(node: u16) -> (u16, What) {
-        (node, What::Role { role: Role::Primary, scope: Scope::All, term: 1 })
+    fn lead(node: u16) -> (u16, EventKind) {
+        (node, EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 })
     }
 
-    /// The command of this session takes effect at this index.
-    fn effect(node: u16, session: u64, index: u64) -> [(u16, What); 2] {
-        let (tag, at) = (tag(session), at(1, 1, index));
-        let applied = What::ApplyEntry { at, payload: index, command: Some(tag) };
-        [(node, applied), (node, What::Apply { tag, key: Key(session as u32), entry: Some(at) })]
+    /// Returns the events in which the command of `session` takes effect at `index`.
+    fn effect(node: u16, session: u64, index: u64) -> [(u16, EventKind); 2] {
+        let (request_id, at) = (tag(session), at(1, 1, index));
+        let applied = EventKind::ApplyEntry { at, payload: index, command: Some(request_id) };
+        [(node, applied), (node, EventKind::Apply { request_id, key: Key(session as u32), entry: Some(at) })]
     }
 
-    fn is_stale(steps: &[&[(u16, What)]]) -> bool {
+    fn is_stale(steps: &[&[(u16, EventKind)]]) -> bool {
         violated(&steps.concat()).contains(&CheckName::ReadIndex)
     }
 
     #[test]
-    fn a_read_shows_what_was_acknowledged_before_it_began_whatever_its_key() {
-        let write = [&[lead(1), lead(2), ask(1)][..], &effect(1, 1, 1), &[answer(1, 1)]].concat();
-        assert!(is_stale(&[&write, &[ask(2), answer(2, 2)]]), "n2 has applied nothing");
-        assert!(!is_stale(&[&write, &[ask(2), answer(1, 2)]]));
-        assert!(!is_stale(&[&write, &[ask(2)], &effect(2, 1, 1), &[answer(2, 2)]]), "it waited");
-        let overlapping = [&[lead(1), lead(2), ask(2), ask(1)][..], &effect(1, 1, 1), &[answer(1, 1)]].concat();
-        assert!(!is_stale(&[&overlapping, &[answer(2, 2)]]), "the read began before the write was acknowledged");
-        assert!(!is_stale(&[&write[1..], &[ask(2), answer(3, 2)]]), "n3 never led");
-        let twice = [&write[..], &[lead(3), answer(3, 1), ask(2), answer(2, 2)]].concat();
+    fn read_reflects_earlier_acknowledged_writes_to_any_key() {
+        let write = [&[lead(1), lead(2), invoke(1)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
+        assert!(is_stale(&[&write, &[invoke(2), acknowledge(2, 2)]]), "n2 has applied nothing");
+        assert!(!is_stale(&[&write, &[invoke(2), acknowledge(1, 2)]]));
+        assert!(
+            !is_stale(&[&write, &[invoke(2)], &effect(2, 1, 1), &[acknowledge(2, 2)]]),
+            "n2 waited until it had applied the write"
+        );
+        let overlapping =
+            [&[lead(1), lead(2), invoke(2), invoke(1)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
+        assert!(!is_stale(&[&overlapping, &[acknowledge(2, 2)]]), "the read started before the write was acknowledged");
+        assert!(!is_stale(&[&write[1..], &[invoke(2), acknowledge(3, 2)]]), "n3 was never leader");
+        let twice = [&write[..], &[lead(3), acknowledge(3, 1), invoke(2), acknowledge(2, 2)]].concat();
         let found = check(&trace(&twice)).into_iter().find(|found| found.check == CheckName::ReadIndex).unwrap();
-        assert_eq!(found.certificate.nodes, [n(2), n(1)], "n1 acknowledged it first");
+        assert_eq!(found.certificate.nodes, [n(2), n(1)], "n1 acknowledged the write first");
     }
 
     #[test]
-    fn a_restart_forgets_what_was_applied_and_a_snapshot_brings_it() {
-        let write = [&[lead(1), ask(1)][..], &effect(1, 1, 1), &[answer(1, 1), (1, What::Crash), (1, What::Start)]];
-        let (write, restored) = (write.concat(), |upto| (1, What::Restored { upto }));
-        assert!(is_stale(&[&write, &[restored(None), lead(1), ask(2), answer(1, 2)]]));
-        assert!(!is_stale(&[&write, &[restored(Some(at(1, 1, 1))), lead(1), ask(2), answer(1, 2)]]));
-        let installed = (1, What::SnapshotInstalled { upto: Some(at(1, 1, 1)), payload: 0 });
-        assert!(!is_stale(&[&write, &[restored(None), lead(1), installed, ask(2), answer(1, 2)]]));
+    fn restart_resets_applied_index_and_snapshot_restores_it() {
+        let write = [
+            &[lead(1), invoke(1)][..],
+            &effect(1, 1, 1),
+            &[acknowledge(1, 1), (1, EventKind::Crash), (1, EventKind::Start)],
+        ];
+        let (write, restored) = (write.concat(), |upto| (1, EventKind::Restored { upto }));
+        assert!(is_stale(&[&write, &[restored(None), lead(1), invoke(2), acknowledge(1, 2)]]));
+        assert!(!is_stale(&[&write, &[restored(Some(at(1, 1, 1))), lead(1), invoke(2), acknowledge(1, 2)]]));
+        let installed = (1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 1)), payload: 0 });
+        assert!(!is_stale(&[&write, &[restored(None), lead(1), installed, invoke(2), acknowledge(1, 2)]]));
     }
 
     #[test]
-    fn the_highest_write_counts_that_was_acknowledged_at_an_earlier_instant() {
-        let first = [&[lead(1), lead(2), ask(1), ask(2)][..], &effect(1, 1, 1), &[answer(1, 1)]].concat();
-        let both = [&first[..], &effect(1, 2, 2), &effect(2, 1, 1), &[answer(1, 2)]].concat();
-        let read = [ask(3), answer(2, 3)];
-        assert!(is_stale(&[&both, &read]), "n2 has not applied the second");
-        let at_once = |writes: &[(u16, What)]| {
+    fn only_writes_acknowledged_strictly_earlier_are_required() {
+        let first = [&[lead(1), lead(2), invoke(1), invoke(2)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
+        let both = [&first[..], &effect(1, 2, 2), &effect(2, 1, 1), &[acknowledge(1, 2)]].concat();
+        let read = [invoke(3), acknowledge(2, 3)];
+        assert!(is_stale(&[&both, &read]), "n2 has not applied the second write");
+        let is_stale_if_concurrent = |writes: &[(u16, EventKind)]| {
             let mut trace = trace(&[writes, &read].concat());
             trace.events[writes.len()].t_ns = trace.events[writes.len() - 1].t_ns;
             check(&trace).iter().any(|violation| violation.check == CheckName::ReadIndex)
         };
-        assert!(!at_once(&both), "n2 has applied the first");
-        assert!(!at_once(&first));
-        let second_alone = [&first[..], &effect(1, 2, 2), &[answer(1, 2)]].concat();
-        assert!(at_once(&second_alone), "nor the first");
+        assert!(!is_stale_if_concurrent(&both), "n2 has applied the first write");
+        assert!(!is_stale_if_concurrent(&first));
+        let second_alone = [&first[..], &effect(1, 2, 2), &[acknowledge(1, 2)]].concat();
+        assert!(is_stale_if_concurrent(&second_alone), "n2 has not applied the first write either");
     }
 
     #[test]
-    fn a_client_on_the_same_machine_is_answered_by_the_same_rule() {
-        let write = [&[lead(1), lead(2), ask(1)][..], &effect(1, 1, 1), &[answer(1, 1)]].concat();
-        let asked_here = (2, What::Ask { tag: tag(2), key: Key(9) });
-        assert!(is_stale(&[&write, &[asked_here, answer(2, 2)]]));
-        let restarted = [(2, What::Crash), (2, What::Start), asked_here, answer(2, 2)];
-        assert!(!is_stale(&[&write, &restarted]), "this process never led");
+    fn local_reads_follow_the_same_rule() {
+        let write = [&[lead(1), lead(2), invoke(1)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
+        let local_read = (2, EventKind::Ask { request_id: tag(2), key: Key(9) });
+        assert!(is_stale(&[&write, &[local_read, acknowledge(2, 2)]]));
+        let restarted = [(2, EventKind::Crash), (2, EventKind::Start), local_read, acknowledge(2, 2)];
+        assert!(!is_stale(&[&write, &restarted]), "this process was never leader");
     }
 }

@@ -1,75 +1,76 @@
-//! Snapshot agreement: a snapshot of one position, and a state that has everything up to it, have the same content.
+//! Snapshot agreement: all snapshots and state machines at the same log position have the same content.
 //!
-//! Raft paper, sections 2 and 7: replicated state machines are deterministic, so all nodes are in the same state once
-//! they have applied the same entries, and a snapshot is that state. If a state machine reads a clock, or a snapshot
-//! omits a part or is labelled with a position that it has not reached, the nodes have diverged, though perhaps no
-//! client has seen it yet. Only content that applications offer for comparison is compared: bytes that depend on the
-//! node, or on the order in a hash map, are no state.
+//! Replicated state machines are deterministic, so nodes that have applied the same entries are in the same state, and
+//! a snapshot captures that state (Raft paper, sections 2 and 7). Replicas diverge, possibly before any client notices,
+//! if a state machine reads a clock, or if a snapshot is incomplete or labelled with the wrong position. Only content
+//! that the application offers for comparison is compared, because serialized bytes may depend on the node or on hash
+//! map order.
 
-use super::{Property, Replicas, seconds, violation};
+use super::{Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, HostId, LogPosition, What};
+use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
-/// Where a state was seen.
+/// The location in which a state was observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum StateLocation {
     Snapshot,
     Disk,
     Memory,
 }
 
-impl Place {
-    fn of(self, host: HostId) -> String {
-        let place = match self {
-            Place::Snapshot => "a snapshot",
-            Place::Disk => "the disk",
-            Place::Memory => "the memory",
+impl StateLocation {
+    fn describe(self, host: HostId) -> String {
+        let location = match self {
+            StateLocation::Snapshot => "a snapshot",
+            StateLocation::Disk => "the disk",
+            StateLocation::Memory => "the memory",
         };
-        format!("{place} of {host}")
+        format!("{location} of {host}")
     }
 }
 
-/// See the module's header.
+/// Checker for the snapshot agreement invariant.
 #[derive(Default)]
 pub(crate) struct SnapshotAgreement {
-    /// The content that was seen first of the state with everything up to a position, and where. `None` is a disk on which no
-    /// command is applied: of that the store alone is compared, since members may be there or not.
-    seen: BTreeMap<Option<LogPosition>, (u64, Place, HostId)>,
+    /// The first content hash observed at each position, and its location. The key `None` stands for a disk with no
+    /// applied command, for which only the store is compared, because it may or may not hold a membership.
+    seen: BTreeMap<Option<LogPosition>, (u64, StateLocation, HostId)>,
 }
 
-/// What is applied of a log is committed, and so the only entry with its index.
+/// Returns the map key for a committed index. Applied entries are committed, so the index alone identifies them.
 fn committed(index: u64) -> LogPosition {
     LogPosition { term: 0, leader: HostId::WORLD, index }
 }
 
 impl Property for SnapshotAgreement {
     fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
-        let (last, content, place, terms) = match event.what {
-            What::SnapshotBuilt { upto: Some(upto), payload: Some(payload) } => {
-                (Some(committed(upto.index)), payload, Place::Snapshot, vec![upto.term])
+        let (last, content, location, terms) = match event.kind {
+            EventKind::SnapshotBuilt { upto: Some(upto), payload: Some(payload) } => {
+                (Some(committed(upto.index)), payload, StateLocation::Snapshot, vec![upto.term])
             }
-            What::SurvivingState { applied, state, .. } => {
-                ((applied > 0).then(|| committed(applied)), state, Place::Disk, Vec::new())
+            EventKind::SurvivingState { applied, state, .. } => {
+                ((applied > 0).then(|| committed(applied)), state, StateLocation::Disk, Vec::new())
             }
-            What::State { at, state } => (Some(at), state, Place::Memory, vec![at.term]),
+            EventKind::State { at, state } => (Some(at), state, StateLocation::Memory, vec![at.term]),
             _ => return None,
         };
-        let (first, where_first, by) = *self.seen.entry(last).or_insert((content, place, event.host));
+        let (first, first_location, by) = *self.seen.entry(last).or_insert((content, location, event.host));
         if first == content {
             return None;
         }
-        let sentence = format!(
-            "{} holds another state at {} than {} did, both with everything up to index {}",
-            place.of(event.host),
-            seconds(event.t_ns),
-            where_first.of(by),
+        let message = format!(
+            "the state in {} at {} differs from the state in {}, although both include all entries up to index {}",
+            location.describe(event.host),
+            format_seconds(event.t_ns),
+            first_location.describe(by),
             last.map_or(0, |last| last.index)
         );
-        let mut found = violation(CheckName::SnapshotAgreement, event, &[by, event.host], &terms, sentence);
-        // A snapshot is there already, and may be sent; a disk is as bad as that only if its power goes.
-        found.certificate.is_averted = [place, where_first] == [Place::Disk; 2];
-        Some(found)
+        let mut result = violation(CheckName::SnapshotAgreement, event, &[by, event.host], &terms, message);
+        // A bad snapshot can be sent to other nodes at any time, whereas a bad disk state matters only after a power
+        // loss.
+        result.certificate.is_averted = [location, first_location] == [StateLocation::Disk; 2];
+        Some(result)
     }
 }
 
@@ -79,40 +80,48 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_positions_need_equal_contents() {
-        let built = |node, index, payload| (node, What::SnapshotBuilt { upto: Some(at(1, 1, index)), payload });
+    fn snapshots_at_equal_positions_must_be_equal() {
+        let built = |node, index, payload| (node, EventKind::SnapshotBuilt { upto: Some(at(1, 1, index)), payload });
         assert_eq!(violated(&[built(1, 5, Some(7)), built(2, 5, Some(7)), built(2, 6, Some(8))]), []);
         assert_eq!(violated(&[built(1, 5, Some(7)), built(2, 5, Some(8))]), [CheckName::SnapshotAgreement]);
         assert_eq!(violated(&[built(1, 5, Some(7)), built(2, 5, None)]), [], "not offered for comparison");
-        let restart = [(1, What::Crash), (1, What::Start)];
+        let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
         let again = |payload| [&[built(1, 5, Some(7))][..], &restart, &[built(1, 5, Some(payload))]].concat();
         assert_eq!(violated(&again(7)), []);
-        assert_eq!(violated(&again(8)), [CheckName::SnapshotAgreement], "two lives of one node");
+        assert_eq!(violated(&again(8)), [CheckName::SnapshotAgreement], "two incarnations of one node");
     }
 
     #[test]
-    fn disks_that_have_applied_as_much_hold_the_same_state() {
-        let left = |node, applied, state| (node, What::SurvivingState { purged: 0, applied, state });
-        assert_eq!(violated(&[left(1, 5, 7), left(2, 5, 7), left(2, 6, 8)]), []);
-        assert_eq!(violated(&[left(1, 5, 7), left(2, 5, 8)]), [CheckName::SnapshotAgreement]);
-        let built = |payload| (1, What::SnapshotBuilt { upto: Some(at(1, 1, 5)), payload: Some(payload) });
-        assert_eq!(violated(&[left(1, 5, 7), built(7)]), []);
-        assert_eq!(violated(&[left(1, 5, 7), built(8)]), [CheckName::SnapshotAgreement], "a snapshot of less or more");
-        assert_eq!(violated(&[left(1, 0, 7), left(2, 0, 8)]), [CheckName::SnapshotAgreement], "from nothing applied");
-        let first = (1, What::SnapshotBuilt { upto: Some(at(1, 1, 0)), payload: Some(8) });
-        assert_eq!(violated(&[left(1, 0, 7), first]), [], "a snapshot has members, too");
+    fn disk_states_at_equal_applied_index_must_be_equal() {
+        let surviving = |node, applied, state| (node, EventKind::SurvivingState { purged: 0, applied, state });
+        assert_eq!(violated(&[surviving(1, 5, 7), surviving(2, 5, 7), surviving(2, 6, 8)]), []);
+        assert_eq!(violated(&[surviving(1, 5, 7), surviving(2, 5, 8)]), [CheckName::SnapshotAgreement]);
+        let built = |payload| (1, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 5)), payload: Some(payload) });
+        assert_eq!(violated(&[surviving(1, 5, 7), built(7)]), []);
+        assert_eq!(
+            violated(&[surviving(1, 5, 7), built(8)]),
+            [CheckName::SnapshotAgreement],
+            "the snapshot differs from the disk state"
+        );
+        assert_eq!(
+            violated(&[surviving(1, 0, 7), surviving(2, 0, 8)]),
+            [CheckName::SnapshotAgreement],
+            "no entries applied"
+        );
+        let first = (1, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 0)), payload: Some(8) });
+        assert_eq!(violated(&[surviving(1, 0, 7), first]), [], "a snapshot also includes the membership");
         let is_averted = |steps: &[_]| check(&trace(steps))[0].certificate.is_averted;
-        assert!(is_averted(&[left(1, 5, 7), left(2, 5, 8)]), "as long as no power goes");
-        assert!(!is_averted(&[built(8), left(1, 5, 7)]), "the snapshot may be sent");
+        assert!(is_averted(&[surviving(1, 5, 7), surviving(2, 5, 8)]), "harmless without a power loss");
+        assert!(!is_averted(&[built(8), surviving(1, 5, 7)]), "the snapshot may be sent");
     }
 
     #[test]
     fn nodes_with_the_same_last_update_hold_the_same_state() {
-        let holds = |node, term, state| (node, What::State { at: at(term, 1, 5), state });
+        let holds = |node, term, state| (node, EventKind::State { at: at(term, 1, 5), state });
         assert_eq!(
             violated(&[holds(1, 1, 7), holds(2, 1, 7), holds(3, 2, 8)]),
             [],
-            "another update has this index, too"
+            "a different update with the same index"
         );
         assert_eq!(violated(&[holds(1, 1, 7), holds(2, 1, 8)]), [CheckName::SnapshotAgreement]);
     }

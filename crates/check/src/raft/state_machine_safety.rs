@@ -1,38 +1,37 @@
 //! State-machine safety: no two nodes, and no two incarnations of one node, apply different entries at one index.
 //!
-//! Raft paper, section 5.4.3 and figure 3 (`StateMachineSafety` in `raft.tla`). A restarted node applies again what it
-//! did not find on its disk; these must be the same entries. A node may not skip an entry, which would apply a
-//! different sequence, and may not find on its disk what it never applied, unless it is a snapshot: its process may have
-//! ended while it installed one. That excuses any position of which there is a snapshot anywhere. The content of snapshots is
-//! compared elsewhere.
+//! See the Raft paper, section 5.4.3 and figure 3, and `StateMachineSafety` in `raft.tla`. A restarted node reapplies
+//! the entries that it had not persisted, and these must be the same entries. A node must not skip an entry. It must
+//! not recover a state that it never applied, unless some node has a snapshot at that position: it may have crashed
+//! while installing that snapshot. Snapshot contents are compared by the snapshot agreement check.
 
-use super::{LeaderId, Property, Replicas, seconds, violation};
+use super::{LeaderId, Property, Replicas, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, HostId, LogPosition, What};
+use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module's header.
+/// Checker for the state machine safety invariant.
 #[derive(Default)]
 pub(crate) struct StateMachineSafety {
     applied: BTreeMap<u64, (LeaderId, u64, HostId)>,
-    machines: BTreeMap<HostId, Machine>,
-    /// The positions of which there is a snapshot.
+    machines: BTreeMap<HostId, AppliedPosition>,
+    /// The positions at which some node has built a snapshot.
     snapshots: BTreeSet<LogPosition>,
 }
 
 /// The position of one node's state machine.
 #[derive(Default)]
-struct Machine {
+struct AppliedPosition {
     /// The last index applied in this incarnation; `None` after a start.
     last: Option<u64>,
-    /// The last index that its newest snapshot covers: a new incarnation may go on from there.
+    /// The last index covered by the node's newest snapshot, from which a new incarnation may resume.
     snapshot: Option<u64>,
-    /// The last index ever applied, in any incarnation.
-    ever: u64,
+    /// The highest index applied in any incarnation.
+    max_applied: u64,
 }
 
-impl Machine {
-    /// Whether applying `index` now skips an entry. A log begins at index 0 or 1.
+impl AppliedPosition {
+    /// Returns whether applying `index` next would skip an entry. A log starts at index 0 or 1.
     fn skips(&self, index: u64) -> bool {
         index > self.last.or(self.snapshot).map_or(1, |last| last + 1)
     }
@@ -41,62 +40,64 @@ impl Machine {
 impl Property for StateMachineSafety {
     fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
         let machine = self.machines.entry(event.host).or_default();
-        let (at, payload) = match event.what {
-            What::ApplyEntry { at, payload, .. } => (at, payload),
-            What::SnapshotBuilt { upto: Some(upto), .. } => {
+        let (at, payload) = match event.kind {
+            EventKind::ApplyEntry { at, payload, .. } => (at, payload),
+            EventKind::SnapshotBuilt { upto: Some(upto), .. } => {
                 machine.snapshot = Some(upto.index);
                 self.snapshots.insert(upto);
                 return None;
             }
-            What::SnapshotInstalled { upto: Some(upto), .. } => {
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
                 (machine.snapshot, machine.last) = (Some(upto.index), Some(upto.index));
-                machine.ever = machine.ever.max(upto.index);
+                machine.max_applied = machine.max_applied.max(upto.index);
                 return None;
             }
-            What::Restored { upto } => {
+            EventKind::Restored { upto } => {
                 machine.last = upto.map(|upto| upto.index);
-                let never = upto.filter(|upto| upto.index > machine.ever && !self.snapshots.contains(upto))?;
-                let sentence = format!(
-                    "{} started at {} from a state machine that claims index {}, and had never applied beyond {}",
+                let unapplied =
+                    upto.filter(|upto| upto.index > machine.max_applied && !self.snapshots.contains(upto))?;
+                let message = format!(
+                    "{} started at {} with a state machine at index {}, but had never applied an index above {}",
                     event.host,
-                    seconds(event.t_ns),
-                    never.index,
-                    machine.ever
+                    format_seconds(event.t_ns),
+                    unapplied.index,
+                    machine.max_applied
                 );
-                let (nodes, terms) = ([event.host], [never.term]);
-                return Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, sentence));
+                let (nodes, terms) = ([event.host], [unapplied.term]);
+                return Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, message));
             }
-            What::Start => {
+            EventKind::Start => {
                 machine.last = None;
                 return None;
             }
             _ => return None,
         };
         if machine.skips(at.index) {
-            let sentence = format!(
-                "{} applied index {} at {} without having applied all before it",
+            let message = format!(
+                "{} applied index {} at {} without applying all preceding entries",
                 event.host,
                 at.index,
-                seconds(event.t_ns)
+                format_seconds(event.t_ns)
             );
-            return Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[at.term], sentence));
+            return Some(violation(CheckName::StateMachineSafety, event, &[event.host], &[at.term], message));
         }
         machine.last = Some(at.index);
-        machine.ever = machine.ever.max(at.index);
+        machine.max_applied = machine.max_applied.max(at.index);
         let leader = LeaderId::from(at);
         let (first, first_payload, by) = *self.applied.entry(at.index).or_insert((leader, payload, event.host));
         if (first, first_payload) == (leader, payload) {
             return None;
         }
-        let who = if by == event.host { format!("{by} itself") } else { by.to_string() };
-        let sentence = format!(
-            "{} applied an entry from {leader} at index {} at {}, where {who} had applied another, from {first}",
+        let first_node = if by == event.host { format!("{by} itself") } else { by.to_string() };
+        let message = format!(
+            "{} applied an entry from {leader} at index {} at {}, but {first_node} had applied a different entry from \
+             {first}",
             event.host,
             at.index,
-            seconds(event.t_ns)
+            format_seconds(event.t_ns)
         );
         let (nodes, terms) = ([by, event.host], [first.term, at.term]);
-        Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, sentence))
+        Some(violation(CheckName::StateMachineSafety, event, &nodes, &terms, message))
     }
 }
 
@@ -105,60 +106,62 @@ mod tests {
     use super::super::{check, testing::*};
     use super::*;
 
-    fn unsafe_apply(steps: &[(u16, What)]) -> bool {
+    fn unsafe_apply(steps: &[(u16, EventKind)]) -> bool {
         violated(steps).contains(&CheckName::StateMachineSafety)
     }
 
     #[test]
-    fn applying_again_after_a_restart_is_legal() {
+    fn reapplying_after_restart_is_legal() {
         let once = [(1, apply(at(1, 1, 1), 1)), (1, apply(at(1, 1, 2), 2)), (2, apply(at(1, 1, 1), 1))];
         let mut again = once.to_vec();
-        again.extend([(1, What::Crash), (1, What::Start)]);
+        again.extend([(1, EventKind::Crash), (1, EventKind::Start)]);
         again.extend(once);
         assert_eq!(violated(&again[..7]), []);
     }
 
     #[test]
-    fn skipping_an_entry_is_caught_and_going_on_from_a_snapshot_is_not() {
-        let go_on = |from: What, at_index| [(1, from), (1, apply(at(1, 1, at_index), 1))];
-        assert!(unsafe_apply(&go_on(apply(at(1, 1, 1), 1), 3)));
-        assert!(!unsafe_apply(&go_on(apply(at(1, 1, 1), 1), 2)));
-        assert!(unsafe_apply(&[(1, apply(at(1, 1, 2), 1))]), "the first entry of all");
-        let installed = What::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 };
-        assert!(!unsafe_apply(&go_on(installed, 8)));
-        assert!(unsafe_apply(&go_on(installed, 9)));
-        let mut restarted = vec![(1, What::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 })];
-        restarted.extend([(1, apply(at(1, 1, 8), 1)), (1, What::Crash), (1, What::Start)]);
+    fn skipping_an_entry_is_detected_but_resuming_from_snapshot_is_legal() {
+        let resume = |from: EventKind, at_index| [(1, from), (1, apply(at(1, 1, at_index), 1))];
+        assert!(unsafe_apply(&resume(apply(at(1, 1, 1), 1), 3)));
+        assert!(!unsafe_apply(&resume(apply(at(1, 1, 1), 1), 2)));
+        assert!(unsafe_apply(&[(1, apply(at(1, 1, 2), 1))]), "the first entry was skipped");
+        let installed = EventKind::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 };
+        assert!(!unsafe_apply(&resume(installed, 8)));
+        assert!(unsafe_apply(&resume(installed, 9)));
+        let mut restarted = vec![(1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 })];
+        restarted.extend([(1, apply(at(1, 1, 8), 1)), (1, EventKind::Crash), (1, EventKind::Start)]);
         let again = |index| [&restarted[..], &[(1, apply(at(1, 1, index), 1))]].concat();
         assert!(!unsafe_apply(&again(8)));
-        assert!(unsafe_apply(&again(9)), "what came after the snapshot was in memory only");
+        assert!(unsafe_apply(&again(9)), "entries after the snapshot were only in memory");
     }
 
     #[test]
-    fn a_machine_on_disk_goes_on_from_what_it_holds_and_may_not_claim_more() {
-        let life = |claims: u64, next: u64| {
-            let restored = What::Restored { upto: Some(at(1, 1, claims)) };
-            let first = [(1, apply(at(1, 1, 1), 1)), (1, apply(at(1, 1, 2), 2)), (1, What::Crash), (1, What::Start)];
+    fn persistent_state_machine_resumes_from_an_index_that_it_applied() {
+        let restart = |claims: u64, next: u64| {
+            let restored = EventKind::Restored { upto: Some(at(1, 1, claims)) };
+            let first =
+                [(1, apply(at(1, 1, 1), 1)), (1, apply(at(1, 1, 2), 2)), (1, EventKind::Crash), (1, EventKind::Start)];
             [&first[..], &[(1, restored), (1, apply(at(1, 1, next), next))]].concat()
         };
-        assert!(!unsafe_apply(&life(2, 3)));
-        assert!(!unsafe_apply(&life(1, 2)), "it may have lost what was not synced");
-        assert!(unsafe_apply(&life(1, 3)), "and must then apply it again");
-        assert!(unsafe_apply(&life(3, 4)), "it never applied 3");
-        let snapshot = (2, What::SnapshotBuilt { upto: Some(at(1, 1, 3)), payload: None });
-        assert!(!unsafe_apply(&[&[snapshot][..], &life(3, 4)].concat()), "it was given n2's snapshot");
-        assert!(unsafe_apply(&[&[snapshot][..], &life(4, 5)].concat()));
+        assert!(!unsafe_apply(&restart(2, 3)));
+        assert!(!unsafe_apply(&restart(1, 2)), "unsynced state may be lost");
+        assert!(unsafe_apply(&restart(1, 3)), "lost entries must be reapplied");
+        assert!(unsafe_apply(&restart(3, 4)), "index 3 was never applied");
+        let snapshot = (2, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 3)), payload: None });
+        assert!(!unsafe_apply(&[&[snapshot][..], &restart(3, 4)].concat()), "n1 received n2's snapshot");
+        assert!(unsafe_apply(&[&[snapshot][..], &restart(4, 5)].concat()));
     }
 
     #[test]
-    fn different_entries_at_one_index_are_caught() {
-        assert!(unsafe_apply(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(2, 2, 1), 1))]), "another leader");
-        assert!(unsafe_apply(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))]), "another payload");
-        let restarted = [(1, apply(at(1, 1, 1), 1)), (1, What::Crash), (1, What::Start), (1, apply(at(1, 1, 1), 2))];
-        assert!(unsafe_apply(&restarted), "another life");
-        let sentence = |steps: &[(u16, What)]| check(&trace(steps))[0].certificate.sentence.clone();
+    fn different_entries_at_one_index_are_detected() {
+        assert!(unsafe_apply(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(2, 2, 1), 1))]), "different leader");
+        assert!(unsafe_apply(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))]), "different payload");
+        let restarted =
+            [(1, apply(at(1, 1, 1), 1)), (1, EventKind::Crash), (1, EventKind::Start), (1, apply(at(1, 1, 1), 2))];
+        assert!(unsafe_apply(&restarted), "different incarnation");
+        let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.sentence.clone();
         let others = [(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))];
-        assert!(sentence(&others).contains("where n1 had applied another"), "{}", sentence(&others));
-        assert!(sentence(&restarted).contains("where n1 itself had applied another"), "{}", sentence(&restarted));
+        assert!(message(&others).contains("but n1 had applied a different entry"), "{}", message(&others));
+        assert!(message(&restarted).contains("but n1 itself had applied a different entry"), "{}", message(&restarted));
     }
 }

@@ -1,13 +1,14 @@
-//! Whether transactions on lists are as isolated as their store promises.
+//! Isolation checker for list-append transactions.
 //!
-//! Lists to which unique values are appended give away their history: each read lists all appends before it, in order. So
-//! the order of the appends to a key is the longest list that was read of it, and what each transaction must come before or
-//! after follows without a search. A cycle in that is an anomaly, and its own proof. The method is Elle's (Kingsbury, Alvaro:
-//! Elle: Inferring Isolation Anomalies from Experimental Observations, VLDB 2020), the names of the anomalies are Adya's
-//! (Weak Consistency, PhD thesis, MIT 1999, chapters 3 and 4).
+//! Appended values are unique, so each read reveals all earlier appends to its key, in order. The longest list read
+//! from a key gives its version order, from which the dependencies between transactions follow without a search. A
+//! dependency cycle is an anomaly and serves as its own witness.
 //!
-//! * `observed`: who appended what, and what must not be read at all.
-//! * `graph`: which transaction comes before which, and the cycles in that.
+//! The method is Elle's (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations",
+//! VLDB 2020). The anomaly names are Adya's ("Weak Consistency", PhD thesis, MIT 1999, chapters 3 and 4).
+//!
+//! * `observed` infers version orders and detects anomalies that need no cycle.
+//! * `graph` builds the dependency graph and searches it for cycles.
 
 mod graph;
 mod observed;
@@ -15,51 +16,51 @@ mod observed;
 mod tests;
 
 use super::{Certificate, CheckName, Violation};
-use crate::history::transaction::{Consistency, Micro};
+use crate::history::transaction::{ConsistencyLevel, MicroOp};
 use graph::worst_cycle;
-use observed::Observed;
+use observed::Observations;
 
-/// A transaction as its client saw it.
+/// A transaction as observed by its client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// The operation's id in the history.
+    /// The operation ID in the history.
     pub id: u32,
-    /// The client that ran it.
+    /// The client that ran the transaction.
     pub client: u32,
-    /// When it was sent, in simulated nanoseconds.
+    /// The invocation time, in simulated nanoseconds.
     pub start_ns: u64,
-    /// When its client knew its fate, in simulated nanoseconds.
+    /// The time at which the client learned the outcome, in simulated nanoseconds.
     pub end_ns: u64,
-    /// What became of it.
-    pub fate: Fate,
-    /// Its steps; what they read counts only if it is committed.
-    pub micros: Vec<Micro>,
+    /// The outcome.
+    pub outcome: TransactionOutcome,
+    /// The micro-operations. Read results are meaningful only if the transaction committed.
+    pub micro_ops: Vec<MicroOp>,
 }
 
 impl Transaction {
-    /// As sentences name it.
+    /// Returns the name used in violation messages.
     fn name(&self) -> String {
         format!("client {}'s #{}", self.client, self.id)
     }
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
-    /// It was acknowledged.
+pub enum TransactionOutcome {
+    /// The transaction was acknowledged.
     Committed,
-    /// It was refused for good.
+    /// The transaction definitely failed.
     Aborted,
-    /// Nobody knows.
+    /// The transaction may or may not have committed.
     Unknown,
 }
 
-/// What may be wrong, each with the promise that rules it out.
+/// A class of isolation anomaly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 enum Anomaly {
-    #[strum(serialize = "a value twice")]
+    #[strum(serialize = "a duplicate element")]
     Duplicate,
-    #[strum(serialize = "a value from nowhere")]
+    #[strum(serialize = "a garbage read")]
     Unwritten,
     #[strum(serialize = "incompatible order")]
     IncompatibleOrder,
@@ -79,78 +80,79 @@ enum Anomaly {
     LostUpdate,
     #[strum(serialize = "G-single, read skew")]
     GSingle,
-    #[strum(serialize = "G-nonadjacent, read skew of several")]
+    #[strum(serialize = "G-nonadjacent, multi-transaction read skew")]
     GNonadjacent,
     #[strum(serialize = "G2, write skew")]
     G2,
 }
 
 impl Anomaly {
-    /// The weakest promise that rules it out.
-    fn against(self) -> Consistency {
+    /// Returns the weakest consistency model that prohibits this anomaly.
+    fn prohibited_by(self) -> ConsistencyLevel {
         match self {
             Anomaly::Duplicate | Anomaly::Unwritten | Anomaly::IncompatibleOrder | Anomaly::G0 => {
-                Consistency::ReadUncommitted
+                ConsistencyLevel::ReadUncommitted
             }
-            Anomaly::G1a | Anomaly::G1b | Anomaly::G1c => Consistency::ReadCommitted,
+            Anomaly::G1a | Anomaly::G1b | Anomaly::G1c => ConsistencyLevel::ReadCommitted,
             Anomaly::Internal
             | Anomaly::Nonrepeatable
             | Anomaly::LostUpdate
             | Anomaly::GSingle
-            | Anomaly::GNonadjacent => Consistency::SnapshotIsolation,
-            Anomaly::G2 => Consistency::Serializable,
+            | Anomaly::GNonadjacent => ConsistencyLevel::SnapshotIsolation,
+            Anomaly::G2 => ConsistencyLevel::Serializable,
         }
     }
 }
 
-/// An anomaly, and how it shows.
+/// A detected anomaly and its witness.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Finding {
+struct DetectedAnomaly {
     anomaly: Anomaly,
-    /// Whether it is one only because of the order in which transactions ended and began.
+    /// Whether the anomaly depends on real-time order.
     is_real_time: bool,
-    /// The evidence.
-    sentence: String,
-    /// The transactions concerned, by their place.
+    /// A description of the witness.
+    message: String,
+    /// The indices of the transactions involved.
     transactions: Vec<usize>,
 }
 
-/// What is wrong with these transactions, given what their store promises: the first of each kind of reads that must not be,
-/// and the worst cycle.
-pub fn check(transactions: &[Transaction], promised: Consistency) -> Vec<Violation> {
-    let findings = findings(transactions, promised);
-    findings.into_iter().map(|finding| violation(transactions, promised, finding)).collect()
+/// Checks `transactions` against the consistency model `consistency`.
+///
+/// Returns the first invalid read of each kind and the most severe dependency cycle.
+pub fn check(transactions: &[Transaction], consistency: ConsistencyLevel) -> Vec<Violation> {
+    let findings = find_anomalies(transactions, consistency);
+    findings.into_iter().map(|finding| violation(transactions, consistency, finding)).collect()
 }
 
-fn findings(transactions: &[Transaction], promised: Consistency) -> Vec<Finding> {
-    let observed = Observed::of(transactions);
-    let mut findings = observed.unreadable();
-    // Then there is no order of a key's appends to go by.
+fn find_anomalies(transactions: &[Transaction], consistency: ConsistencyLevel) -> Vec<DetectedAnomaly> {
+    let observed = Observations::new(transactions);
+    let mut findings = observed.version_order_anomalies();
+    // The remaining checks need a consistent version order for each key.
     if findings.is_empty() {
-        findings.extend(observed.unreliable());
-        findings.retain(|finding| finding.anomaly.against() <= promised);
-        let lost = observed.lost_update().filter(|finding| finding.anomaly.against() <= promised);
-        let cycle = worst_cycle(&observed.order(promised), promised);
+        findings.extend(observed.read_anomalies());
+        findings.retain(|finding| finding.anomaly.prohibited_by() <= consistency);
+        let lost = observed.lost_update().filter(|finding| finding.anomaly.prohibited_by() <= consistency);
+        let cycle = worst_cycle(&observed.order(consistency), consistency);
         // Anomalies that do not depend on real time come first.
         findings.extend(lost.into_iter().chain(cycle).min_by_key(|finding| (finding.is_real_time, finding.anomaly)));
     }
     findings
 }
 
-fn violation(transactions: &[Transaction], promised: Consistency, finding: Finding) -> Violation {
-    let Finding { anomaly, is_real_time, sentence, transactions: concerned } = finding;
+fn violation(transactions: &[Transaction], consistency: ConsistencyLevel, finding: DetectedAnomaly) -> Violation {
+    let DetectedAnomaly { anomaly, is_real_time, message, transactions: involved } = finding;
     let name: &str = anomaly.into();
     let name = match name.split_once(", ") {
-        Some((short, long)) if is_real_time => format!("{short}-realtime, {long} by the clock"),
+        Some((short, long)) if is_real_time => format!("{short}-realtime, {long} in real-time order"),
         _ => name.to_owned(),
     };
-    let concerned: Vec<&Transaction> = concerned.iter().map(|at| &transactions[*at]).collect();
+    let involved: Vec<&Transaction> = involved.iter().map(|at| &transactions[*at]).collect();
     Violation {
         check: CheckName::Transactions,
         certificate: Certificate {
-            sentence: format!("{promised} is promised, and this is {name}: {sentence}"),
-            operations: concerned.iter().map(|transaction| transaction.id).collect(),
-            at_ns: concerned.iter().map(|transaction| transaction.end_ns).filter(|end_ns| *end_ns < u64::MAX).max(),
+            sentence: format!("{consistency} is violated by {name}: {message}"),
+            operations: involved.iter().map(|transaction| transaction.id).collect(),
+            at_ns: involved.iter().map(|transaction| transaction.end_ns).filter(|end_ns| *end_ns < u64::MAX).max(),
             ..Certificate::default()
         },
     }

@@ -1,4 +1,4 @@
-//! Histories by hand, one for each anomaly; and drawn ones, against a search through all orders.
+//! Handwritten histories for each anomaly, and random histories compared with an exhaustive search.
 
 use super::*;
 use proptest::prelude::*;
@@ -8,82 +8,93 @@ use std::collections::{BTreeMap, BTreeSet};
 const X: Key = Key(0);
 const Y: Key = Key(1);
 
-fn read(key: Key, list: &[Value]) -> Micro {
-    Micro::Read { key, list: list.to_vec() }
+fn read(key: Key, list: &[Value]) -> MicroOp {
+    MicroOp::Read { key, list: list.to_vec() }
 }
 
-fn append(key: Key, value: Value) -> Micro {
-    Micro::Append { key, value }
+fn append(key: Key, value: Value) -> MicroOp {
+    MicroOp::Append { key, value }
 }
 
-/// All at once, so that the clock says nothing.
-fn at_once(transactions: &[(Fate, &[Micro])]) -> Vec<Transaction> {
-    timed(&transactions.iter().map(|(fate, micros)| (*fate, (0, 100), *micros)).collect::<Vec<_>>())
+/// Builds a history of concurrent transactions, so that real-time order imposes no constraints.
+fn concurrent(transactions: &[(TransactionOutcome, &[MicroOp])]) -> Vec<Transaction> {
+    timed(&transactions.iter().map(|(outcome, micros)| (*outcome, (0, 100), *micros)).collect::<Vec<_>>())
 }
 
-/// Fate, beginning and end, and steps.
-type Timed<'a> = (Fate, (u64, u64), &'a [Micro]);
+/// The outcome, start and end times, and micro-operations of a transaction.
+type TimedTransaction<'a> = (TransactionOutcome, (u64, u64), &'a [MicroOp]);
 
-fn timed(transactions: &[Timed]) -> Vec<Transaction> {
-    let of = |(id, timed): (u32, &Timed)| {
-        let (fate, (start_ns, end_ns), micros) = *timed;
-        Transaction { id, client: id % 3, start_ns, end_ns, fate, micros: micros.to_vec() }
+fn timed(transactions: &[TimedTransaction]) -> Vec<Transaction> {
+    let of = |(id, timed): (u32, &TimedTransaction)| {
+        let (outcome, (start_ns, end_ns), micros) = *timed;
+        Transaction { id, client: id % 3, start_ns, end_ns, outcome, micro_ops: micros.to_vec() }
     };
     (0..).zip(transactions).map(of).collect()
 }
 
-fn found(transactions: &[Transaction], promised: Consistency) -> Vec<(Anomaly, bool)> {
-    findings(transactions, promised).into_iter().map(|finding| (finding.anomaly, finding.is_real_time)).collect()
+fn anomalies(transactions: &[Transaction], consistency: ConsistencyLevel) -> Vec<(Anomaly, bool)> {
+    find_anomalies(transactions, consistency)
+        .into_iter()
+        .map(|finding| (finding.anomaly, finding.is_real_time))
+        .collect()
 }
 
-const OK: Fate = Fate::Committed;
+const OK: TransactionOutcome = TransactionOutcome::Committed;
 
-/// What no store may do that lets others see only what is committed.
+/// Returns histories with anomalies that read committed prohibits.
 fn bad_reads_and_writes() -> Vec<(Anomaly, Vec<Transaction>)> {
     vec![
-        (Anomaly::Duplicate, at_once(&[(OK, &[append(X, 1)]), (OK, &[read(X, &[1, 1])])])),
-        (Anomaly::Unwritten, at_once(&[(OK, &[append(X, 1)]), (OK, &[read(X, &[2])])])),
+        (Anomaly::Duplicate, concurrent(&[(OK, &[append(X, 1)]), (OK, &[read(X, &[1, 1])])])),
+        (Anomaly::Unwritten, concurrent(&[(OK, &[append(X, 1)]), (OK, &[read(X, &[2])])])),
         (
             Anomaly::IncompatibleOrder,
-            at_once(&[(OK, &[append(X, 1)]), (OK, &[append(X, 2)]), (OK, &[read(X, &[1, 2])]), (OK, &[read(X, &[2])])]),
+            concurrent(&[
+                (OK, &[append(X, 1)]),
+                (OK, &[append(X, 2)]),
+                (OK, &[read(X, &[1, 2])]),
+                (OK, &[read(X, &[2])]),
+            ]),
         ),
-        (Anomaly::IncompatibleOrder, at_once(&[(OK, &[append(X, 1), append(X, 2)]), (OK, &[read(X, &[2, 1])])])),
-        (Anomaly::IncompatibleOrder, at_once(&[(OK, &[append(X, 1), append(X, 2)]), (OK, &[read(X, &[2])])])),
+        (Anomaly::IncompatibleOrder, concurrent(&[(OK, &[append(X, 1), append(X, 2)]), (OK, &[read(X, &[2, 1])])])),
+        (Anomaly::IncompatibleOrder, concurrent(&[(OK, &[append(X, 1), append(X, 2)]), (OK, &[read(X, &[2])])])),
         (
             Anomaly::G0,
-            at_once(&[
+            concurrent(&[
                 (OK, &[append(X, 1), append(Y, 2)]),
                 (OK, &[append(X, 3), append(Y, 4)]),
-                (Fate::Unknown, &[]),
+                (TransactionOutcome::Unknown, &[]),
                 (OK, &[read(X, &[1, 3])]),
                 (OK, &[read(Y, &[4, 2])]),
             ]),
         ),
-        (Anomaly::G1a, at_once(&[(Fate::Aborted, &[append(X, 1)]), (OK, &[read(X, &[1])])])),
-        (Anomaly::G1b, at_once(&[(Fate::Unknown, &[append(X, 1), append(X, 2)]), (OK, &[read(X, &[1])])])),
-        (Anomaly::G1c, at_once(&[(OK, &[append(X, 1), read(Y, &[2])]), (OK, &[append(Y, 2), read(X, &[1])])])),
-        (Anomaly::G1c, at_once(&[(OK, &[read(X, &[1]), append(X, 1)])])),
+        (Anomaly::G1a, concurrent(&[(TransactionOutcome::Aborted, &[append(X, 1)]), (OK, &[read(X, &[1])])])),
+        (
+            Anomaly::G1b,
+            concurrent(&[(TransactionOutcome::Unknown, &[append(X, 1), append(X, 2)]), (OK, &[read(X, &[1])])]),
+        ),
+        (Anomaly::G1c, concurrent(&[(OK, &[append(X, 1), read(Y, &[2])]), (OK, &[append(Y, 2), read(X, &[1])])])),
+        (Anomaly::G1c, concurrent(&[(OK, &[read(X, &[1]), append(X, 1)])])),
     ]
 }
 
-/// What is allowed in part where transactions need not look as if they happened one after the other.
+/// Returns histories with anomalies that some non-serializable models allow.
 fn skews() -> Vec<(Anomaly, Vec<Transaction>)> {
     vec![
-        (Anomaly::Nonrepeatable, at_once(&[(OK, &[append(X, 1)]), (OK, &[read(X, &[]), read(X, &[1])])])),
-        (Anomaly::Internal, at_once(&[(OK, &[append(X, 1), read(X, &[])])])),
+        (Anomaly::Nonrepeatable, concurrent(&[(OK, &[append(X, 1)]), (OK, &[read(X, &[]), read(X, &[1])])])),
+        (Anomaly::Internal, concurrent(&[(OK, &[append(X, 1), read(X, &[])])])),
         (
             Anomaly::LostUpdate,
-            at_once(&[
+            concurrent(&[
                 (OK, &[read(X, &[]), append(X, 1)]),
                 (OK, &[read(X, &[]), append(X, 2)]),
                 (OK, &[read(X, &[1])]),
             ]),
         ),
-        // Nobody need have read what they appended.
-        (Anomaly::LostUpdate, at_once(&[(OK, &[read(X, &[]), append(X, 1)]), (OK, &[read(X, &[]), append(X, 2)])])),
+        // The appends need not have been read.
+        (Anomaly::LostUpdate, concurrent(&[(OK, &[read(X, &[]), append(X, 1)]), (OK, &[read(X, &[]), append(X, 2)])])),
         (
             Anomaly::GSingle,
-            at_once(&[
+            concurrent(&[
                 (OK, &[append(X, 1), append(Y, 2)]),
                 (OK, &[read(X, &[1]), read(Y, &[])]),
                 (OK, &[read(Y, &[2])]),
@@ -91,7 +102,7 @@ fn skews() -> Vec<(Anomaly, Vec<Transaction>)> {
         ),
         (
             Anomaly::GNonadjacent,
-            at_once(&[
+            concurrent(&[
                 (OK, &[append(X, 1)]),
                 (OK, &[read(X, &[1]), read(Y, &[])]),
                 (OK, &[append(Y, 2)]),
@@ -100,7 +111,7 @@ fn skews() -> Vec<(Anomaly, Vec<Transaction>)> {
         ),
         (
             Anomaly::G2,
-            at_once(&[
+            concurrent(&[
                 (OK, &[read(X, &[]), append(Y, 2)]),
                 (OK, &[read(Y, &[]), append(X, 1)]),
                 (OK, &[read(X, &[1])]),
@@ -109,150 +120,159 @@ fn skews() -> Vec<(Anomaly, Vec<Transaction>)> {
     ]
 }
 
-/// In each case the anomaly is the only one; the promise before the one that rules it out allows it.
+/// Each history has exactly one anomaly, which the next weaker consistency model allows.
 #[test]
-fn every_anomaly_is_named_and_is_none_for_who_promised_less() {
-    let weaker = |promise: Consistency| match promise {
-        Consistency::ReadUncommitted => None,
-        Consistency::ReadCommitted => Some(Consistency::ReadUncommitted),
-        Consistency::SnapshotIsolation => Some(Consistency::ReadCommitted),
-        Consistency::Serializable => Some(Consistency::SnapshotIsolation),
-        Consistency::StrictSerializable => Some(Consistency::Serializable),
+fn each_anomaly_is_detected_and_allowed_by_weaker_model() {
+    let weaker = |model: ConsistencyLevel| match model {
+        ConsistencyLevel::ReadUncommitted => None,
+        ConsistencyLevel::ReadCommitted => Some(ConsistencyLevel::ReadUncommitted),
+        ConsistencyLevel::SnapshotIsolation => Some(ConsistencyLevel::ReadCommitted),
+        ConsistencyLevel::Serializable => Some(ConsistencyLevel::SnapshotIsolation),
+        ConsistencyLevel::StrictSerializable => Some(ConsistencyLevel::Serializable),
     };
     for (anomaly, transactions) in bad_reads_and_writes().iter().chain(&skews()) {
-        let promise = anomaly.against();
-        for promised in [promise, Consistency::StrictSerializable] {
-            assert!(found(transactions, promised).contains(&(*anomaly, false)), "{anomaly:?}: {transactions:?}");
+        let model = anomaly.prohibited_by();
+        for consistency in [model, ConsistencyLevel::StrictSerializable] {
+            assert!(anomalies(transactions, consistency).contains(&(*anomaly, false)), "{anomaly:?}: {transactions:?}");
         }
-        if let Some(weaker) = weaker(promise) {
-            assert_eq!(found(transactions, weaker), [], "{anomaly:?} under {weaker}");
+        if let Some(weaker) = weaker(model) {
+            assert_eq!(anomalies(transactions, weaker), [], "{anomaly:?} under {weaker}");
         }
     }
 }
 
 #[test]
-fn the_clock_counts_if_that_is_promised() {
+fn real_time_order_applies_only_to_strict_serializability() {
     let stale =
         timed(&[(OK, (0, 10), &[append(X, 1)]), (OK, (20, 30), &[read(X, &[])]), (OK, (0, 90), &[read(X, &[1])])]);
-    assert_eq!(found(&stale, Consistency::Serializable), []);
-    let violations = check(&stale, Consistency::StrictSerializable);
-    let Certificate { sentence, operations, at_ns, .. } = &violations[0].certificate;
+    assert_eq!(anomalies(&stale, ConsistencyLevel::Serializable), []);
+    let violations = check(&stale, ConsistencyLevel::StrictSerializable);
+    let Certificate { sentence: message, operations, at_ns, .. } = &violations[0].certificate;
     assert_eq!(
-        sentence,
-        "strict-serializable is promised, and this is G-single-realtime, read skew by the clock: client 1's #1 read k0 without 1, \
-         which client 0's #0 appended; client 0's #0 had ended at 0.000 s when client 1's #1 began at 0.000 s; so each of them \
-         would have to come before itself"
+        message,
+        "strict-serializable is violated by G-single-realtime, read skew in real-time order: client 1's #1 read \
+         k0 without 1, which client 0's #0 appended; client 0's #0 ended at 0.000 s before client 1's #1 started \
+         at 0.000 s; these dependencies form a cycle"
     );
     assert_eq!((operations.as_slice(), *at_ns), (&[1, 0][..], Some(30)));
-    // Nobody knows when what had no answer took effect, and nobody need ever have seen what was acknowledged.
-    let unknown = timed(&[(Fate::Unknown, (0, u64::MAX), &[append(X, 1)]), (OK, (20, 30), &[read(X, &[])])]);
-    assert_eq!(found(&unknown, Consistency::StrictSerializable), []);
+    // An indeterminate transaction may take effect at any time, but an acknowledged one counts even if it is never
+    // read.
+    let unknown =
+        timed(&[(TransactionOutcome::Unknown, (0, u64::MAX), &[append(X, 1)]), (OK, (20, 30), &[read(X, &[])])]);
+    assert_eq!(anomalies(&unknown, ConsistencyLevel::StrictSerializable), []);
     let lost = timed(&[(OK, (0, 10), &[append(X, 1)]), (OK, (20, 30), &[read(X, &[])])]);
-    assert_eq!(found(&lost, Consistency::StrictSerializable), [(Anomaly::GSingle, true)]);
+    assert_eq!(anomalies(&lost, ConsistencyLevel::StrictSerializable), [(Anomaly::GSingle, true)]);
 }
 
 #[test]
-fn the_shortest_cycle_is_told_and_of_two_the_first() {
-    // Of three transactions, of two, and of two.
+fn first_shortest_cycle_is_reported() {
+    // Cycles of length three, two and two.
     let ring = [(0, 1), (1, 2), (2, 0), (3, 4), (4, 3), (5, 6), (6, 5)];
     let micros = ring.map(|(own, of)| [append(Key(own), own.into()), read(Key(of), &[of.into()])]);
-    let cycles = at_once(&micros.each_ref().map(|micros| (OK, &micros[..])));
-    assert_eq!(check(&cycles, Consistency::ReadCommitted)[0].certificate.operations, [4, 3]);
-    // Through the second, which lasted long, there are fewer instants on the way, and one transaction more.
+    let cycles = concurrent(&micros.each_ref().map(|micros| (OK, &micros[..])));
+    assert_eq!(check(&cycles, ConsistencyLevel::ReadCommitted)[0].certificate.operations, [4, 3]);
+    // The path through the long second transaction has fewer instants but one more transaction.
     let elsewhere = [read(Y, &[])];
     let short = |start_ns| (OK, (start_ns, start_ns + 1), &elsewhere[..]);
     let (first, last) = ([append(X, 1)], [read(X, &[])]);
     let long = (OK, (20, 100), &elsewhere[..]);
-    let by_clock =
+    let is_real_time =
         [(OK, (0, 10), &first[..]), long, short(30), short(40), short(50), short(60), (OK, (200, 210), &last)];
-    assert_eq!(check(&timed(&by_clock), Consistency::StrictSerializable)[0].certificate.operations, [6, 0]);
+    assert_eq!(check(&timed(&is_real_time), ConsistencyLevel::StrictSerializable)[0].certificate.operations, [6, 0]);
 }
 
 #[test]
-fn only_two_appends_to_a_list_that_both_read_alike_are_a_lost_update() {
-    let others_read_less = at_once(&[
+fn lost_update_requires_two_appends_after_identical_reads() {
+    let others_read_less = concurrent(&[
         (OK, &[read(X, &[])]),
         (OK, &[read(X, &[1]), append(X, 3)]),
         (OK, &[read(X, &[]), append(X, 2)]),
         (OK, &[append(X, 1)]),
         (OK, &[read(X, &[1, 2, 3])]),
     ]);
-    let appended_elsewhere = at_once(&[
+    let appended_elsewhere = concurrent(&[
         (OK, &[read(X, &[]), append(Y, 2)]),
         (OK, &[read(X, &[]), append(X, 1), append(Y, 1)]),
         (OK, &[read(X, &[1]), read(Y, &[1, 2])]),
     ]);
     for history in [others_read_less, appended_elsewhere] {
-        assert_eq!(found(&history, Consistency::Serializable), [(Anomaly::GSingle, false)], "{history:?}");
+        assert_eq!(anomalies(&history, ConsistencyLevel::Serializable), [(Anomaly::GSingle, false)], "{history:?}");
     }
 }
 
 #[test]
-fn two_anti_dependencies_in_a_row_are_a_write_skew_however_long_the_cycle() {
-    let history = at_once(&[
+fn adjacent_anti_dependencies_are_write_skew_in_any_cycle() {
+    let history = concurrent(&[
         (OK, &[read(X, &[]), read(Key(2), &[3])]),
         (OK, &[append(X, 1), read(Y, &[])]),
         (OK, &[append(Y, 2), append(Key(2), 3)]),
         (OK, &[read(X, &[1])]),
         (OK, &[read(Y, &[2])]),
     ]);
-    assert_eq!(found(&history, Consistency::Serializable), [(Anomaly::G2, false)]);
-    assert_eq!(found(&history, Consistency::SnapshotIsolation), []);
+    assert_eq!(anomalies(&history, ConsistencyLevel::Serializable), [(Anomaly::G2, false)]);
+    assert_eq!(anomalies(&history, ConsistencyLevel::SnapshotIsolation), []);
 }
 
 #[test]
-fn a_violation_says_who_read_what_and_when() {
-    let half =
-        timed(&[(Fate::Unknown, (0, u64::MAX), &[append(X, 1), append(X, 2)]), (OK, (0, 100), &[read(X, &[1])])]);
-    let Certificate { sentence, operations, at_ns, .. } =
-        check(&half, Consistency::ReadCommitted).remove(0).certificate;
+fn violation_names_reader_value_and_time() {
+    let half = timed(&[
+        (TransactionOutcome::Unknown, (0, u64::MAX), &[append(X, 1), append(X, 2)]),
+        (OK, (0, 100), &[read(X, &[1])]),
+    ]);
+    let Certificate { sentence: message, operations, at_ns, .. } =
+        check(&half, ConsistencyLevel::ReadCommitted).remove(0).certificate;
     assert_eq!(
-        sentence,
-        "read-committed is promised, and this is G1b, an intermediate read: client 1's #1 read k0 as [1] at 0.000 s, which ends \
-         with 1; client 0's #0 appended more to it in the same transaction"
+        message,
+        "read-committed is violated by G1b, an intermediate read: client 1's #1 read k0 as [1] at 0.000 s, which \
+         ends with 1, but client 0's #0 appended further values in the same transaction"
     );
     assert_eq!((operations.as_slice(), at_ns), (&[1, 0][..], Some(100)));
-    // Against the first who read the longest list.
-    let two_orders = at_once(&[
+    // The conflict is reported against the first reader of the longest list.
+    let two_orders = concurrent(&[
         (OK, &[append(X, 1)]),
         (OK, &[append(X, 2)]),
         (OK, &[read(X, &[1, 2])]),
         (OK, &[read(X, &[2])]),
         (OK, &[read(X, &[1, 2])]),
     ]);
-    assert_eq!(check(&two_orders, Consistency::ReadCommitted)[0].certificate.operations, [3, 2]);
+    assert_eq!(check(&two_orders, ConsistencyLevel::ReadCommitted)[0].certificate.operations, [3, 2]);
 }
 
 #[test]
-fn no_number_of_appends_that_nobody_read_hides_one_that_was_missed() {
-    for fate in [OK, Fate::Unknown] {
-        let others: Vec<[Micro; 1]> = (100..400).map(|value| [append(X, value)]).collect();
+fn many_unread_appends_do_not_hide_an_anti_dependency() {
+    for outcome in [OK, TransactionOutcome::Unknown] {
+        let others: Vec<[MicroOp; 1]> = (100..400).map(|value| [append(X, value)]).collect();
         let torn = [append(X, 1), append(Y, 2)];
         let reader = [read(X, &[]), read(Y, &[2])];
-        let mut history: Vec<(Fate, &[Micro])> = others.iter().map(|micros| (OK, &micros[..])).collect();
-        history.extend([(fate, &torn[..]), (OK, &reader[..])]);
-        assert_eq!(found(&at_once(&history), Consistency::Serializable), [(Anomaly::GSingle, false)], "{fate:?}");
+        let mut history: Vec<(TransactionOutcome, &[MicroOp])> =
+            others.iter().map(|micros| (OK, &micros[..])).collect();
+        history.extend([(outcome, &torn[..]), (OK, &reader[..])]);
+        assert_eq!(
+            anomalies(&concurrent(&history), ConsistencyLevel::Serializable),
+            [(Anomaly::GSingle, false)],
+            "{outcome:?}"
+        );
         history.pop();
-        assert_eq!(found(&at_once(&history), Consistency::StrictSerializable), []);
+        assert_eq!(anomalies(&concurrent(&history), ConsistencyLevel::StrictSerializable), []);
     }
 }
 
-/// Whether some order of commits explains every read by a state that was there before, and no transaction overwrites what another
-/// has committed since.
+/// Returns whether some commit order explains every read by an earlier snapshot, without write-write conflicts.
 fn snapshots_explain(left: &[&Transaction], states: &[BTreeMap<Key, Vec<Value>>]) -> bool {
-    // Who has no answer need not have happened.
-    if left.iter().all(|transaction| transaction.fate == Fate::Unknown) {
+    // Indeterminate transactions need not have taken effect.
+    if left.iter().all(|transaction| transaction.outcome == TransactionOutcome::Unknown) {
         return true;
     }
     (0..left.len()).any(|at| {
-        let keys: BTreeSet<Key> = left[at].micros.iter().filter(|micro| micro.is_append()).map(Micro::key).collect();
+        let keys: BTreeSet<Key> =
+            left[at].micro_ops.iter().filter(|micro| micro.is_append()).map(MicroOp::key).collect();
         let rest = [&left[..at], &left[at + 1..]].concat();
-        let now = states.last().expect("there is the first state");
+        let now = states.last().expect("the initial state exists");
         states.iter().any(|snapshot| {
             let (mut after, mut next) = (snapshot.clone(), now.clone());
-            let answered = serve(&mut after, &left[at].micros);
+            let results = serve(&mut after, &left[at].micro_ops);
             if keys.iter().any(|key| snapshot.get(key) != now.get(key))
-                || left[at].fate == OK && answered != left[at].micros
+                || left[at].outcome == OK && results != left[at].micro_ops
             {
                 return false;
             }
@@ -262,11 +282,11 @@ fn snapshots_explain(left: &[&Transaction], states: &[BTreeMap<Key, Vec<Value>>]
     })
 }
 
-/// What a store without concurrency answers.
-fn serve(state: &mut BTreeMap<Key, Vec<Value>>, micros: &[Micro]) -> Vec<Micro> {
-    let mut step = |micro: &Micro| match micro {
-        Micro::Read { key, .. } => read(*key, state.get(key).map_or(&[], Vec::as_slice)),
-        Micro::Append { key, value } => {
+/// Executes the micro-operations serially and returns their results.
+fn serve(state: &mut BTreeMap<Key, Vec<Value>>, micros: &[MicroOp]) -> Vec<MicroOp> {
+    let mut step = |micro: &MicroOp| match micro {
+        MicroOp::Read { key, .. } => read(*key, state.get(key).map_or(&[], Vec::as_slice)),
+        MicroOp::Append { key, value } => {
             state.entry(*key).or_default().push(*value);
             micro.clone()
         }
@@ -274,38 +294,41 @@ fn serve(state: &mut BTreeMap<Key, Vec<Value>>, micros: &[Micro]) -> Vec<Micro> 
     micros.iter().map(&mut step).collect()
 }
 
-/// Whether some order of the transactions, one after the other, explains every read.
-fn some_order_explains(transactions: &[Transaction], by_clock: bool) -> bool {
-    fn search(left: &[&Transaction], state: &BTreeMap<Key, Vec<Value>>, by_clock: bool) -> bool {
-        // Who has no answer need not have happened.
-        if left.iter().all(|transaction| transaction.fate == Fate::Unknown) {
+/// Returns whether some serial order of the transactions explains every read.
+fn some_order_explains(transactions: &[Transaction], is_real_time: bool) -> bool {
+    fn search(left: &[&Transaction], state: &BTreeMap<Key, Vec<Value>>, is_real_time: bool) -> bool {
+        // Indeterminate transactions need not have taken effect.
+        if left.iter().all(|transaction| transaction.outcome == TransactionOutcome::Unknown) {
             return true;
         }
         (0..left.len()).any(|at| {
             let next = left[at];
-            let is_late = |other: &&Transaction| other.fate == Fate::Committed && other.end_ns < next.start_ns;
-            if by_clock && left.iter().any(is_late) {
+            let is_late =
+                |other: &&Transaction| other.outcome == TransactionOutcome::Committed && other.end_ns < next.start_ns;
+            if is_real_time && left.iter().any(is_late) {
                 return false;
             }
             let mut after = state.clone();
-            let answered = serve(&mut after, &next.micros);
+            let results = serve(&mut after, &next.micro_ops);
             let rest: Vec<&Transaction> =
                 left.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, other)| *other).collect();
-            (next.fate == Fate::Unknown || answered == next.micros) && search(&rest, &after, by_clock)
+            (next.outcome == TransactionOutcome::Unknown || results == next.micro_ops)
+                && search(&rest, &after, is_real_time)
         })
     }
-    let left: Vec<&Transaction> = transactions.iter().filter(|tried| tried.fate != Fate::Aborted).collect();
-    search(&left, &BTreeMap::new(), by_clock)
+    let left: Vec<&Transaction> =
+        transactions.iter().filter(|candidate| candidate.outcome != TransactionOutcome::Aborted).collect();
+    search(&left, &BTreeMap::new(), is_real_time)
 }
 
-/// Steps with unanswered reads, and values that are unique.
-fn any_micros(count: usize) -> impl Strategy<Value = Vec<Vec<Micro>>> {
+/// Generates micro-operations with empty read results and unique appended values.
+fn any_micros(count: usize) -> impl Strategy<Value = Vec<Vec<MicroOp>>> {
     let micro = (any::<bool>(), 0u32..2);
     let transactions = prop::collection::vec(prop::collection::vec(micro, 1..4), 1..=count);
     transactions.prop_map(|transactions| {
         let mut values = 1..;
         let mut of = |(is_append, key): (bool, u32)| match is_append {
-            true => append(Key(key), values.next().expect("there is no end of them")),
+            true => append(Key(key), values.next().expect("the range is unbounded")),
             false => read(Key(key), &[]),
         };
         transactions.into_iter().map(|micros| micros.into_iter().map(&mut of).collect()).collect()
@@ -313,44 +336,44 @@ fn any_micros(count: usize) -> impl Strategy<Value = Vec<Vec<Micro>>> {
 }
 
 prop_compose! {
-    /// Transactions that happen one after the other, at an instant within their time; some are never answered, and some of
-    /// these never happen.
+    /// Generates a serial history in which each transaction takes effect within its interval. Some transactions are
+    /// indeterminate, and some of those never take effect.
     fn any_serial_history()(
-        asked in any_micros(40),
+        requested in any_micros(40),
         slack in prop::collection::vec((0u64..60, 0u64..60, 0u8..8), 40),
     ) -> Vec<Transaction> {
         let mut state = BTreeMap::new();
         let mut history = Vec::new();
-        for (at, (micros, (before, after, fate))) in (0..).zip(asked.iter().zip(&slack)) {
+        for (at, (micro_ops, (before, after, outcome))) in (0..).zip(requested.iter().zip(&slack)) {
             let now = 100 + 10 * u64::from(at);
-            let (fate, micros) = match fate {
-                0 => (Fate::Unknown, micros.clone()),
+            let (outcome, micro_ops) = match outcome {
+                0 => (TransactionOutcome::Unknown, micro_ops.clone()),
                 1 => {
-                    serve(&mut state, micros);
-                    (Fate::Unknown, micros.clone())
+                    serve(&mut state, micro_ops);
+                    (TransactionOutcome::Unknown, micro_ops.clone())
                 }
-                2 => (Fate::Aborted, micros.clone()),
-                _ => (Fate::Committed, serve(&mut state, micros)),
+                2 => (TransactionOutcome::Aborted, micro_ops.clone()),
+                _ => (TransactionOutcome::Committed, serve(&mut state, micro_ops)),
             };
-            let end_ns = if fate == Fate::Unknown { u64::MAX } else { now + after };
-            history.push(Transaction { id: at, client: 0, start_ns: now - before, end_ns, fate, micros });
+            let end_ns = if outcome == TransactionOutcome::Unknown { u64::MAX } else { now + after };
+            history.push(Transaction { id: at, client: 0, start_ns: now - before, end_ns, outcome, micro_ops });
         }
         history
     }
 }
 
 prop_compose! {
-    /// A few transactions whose reads are prefixes of one order of each key's appends, and otherwise whatever they may be.
+    /// Generates a small history in which reads are arbitrary prefixes of one version order per key.
     fn any_small_history()(
-        asked in any_micros(5),
+        requested in any_micros(5),
         order in prop::collection::vec(any::<u32>(), 16),
         cuts in prop::collection::vec(0usize..6, 16),
         times in prop::collection::vec((0u64..40, 0u64..40), 5),
         fates in prop::collection::vec(0u8..7, 5),
     ) -> Vec<Transaction> {
         let mut orders: BTreeMap<Key, Vec<Value>> = BTreeMap::new();
-        for micro in asked.iter().flatten() {
-            if let Micro::Append { key, value } = micro {
+        for micro in requested.iter().flatten() {
+            if let MicroOp::Append { key, value } = micro {
                 orders.entry(*key).or_default().push(*value);
             }
         }
@@ -358,24 +381,24 @@ prop_compose! {
             values.sort_by_key(|value| order[*value as usize % order.len()]);
         }
         let mut cuts = cuts.into_iter().cycle();
-        let mut answer = |micro: &Micro| match micro {
-            Micro::Read { key, .. } => {
+        let mut answer = |micro: &MicroOp| match micro {
+            MicroOp::Read { key, .. } => {
                 let all = orders.get(key).map_or(&[][..], Vec::as_slice);
-                read(*key, &all[..cuts.next().expect("it never ends").min(all.len())])
+                read(*key, &all[..cuts.next().expect("the iterator is infinite").min(all.len())])
             }
             append => append.clone(),
         };
-        let mut of = |(at, micros): (usize, &Vec<Micro>)| {
+        let mut of = |(at, micro_ops): (usize, &Vec<MicroOp>)| {
             let (start_ns, length) = times[at];
-            let (fate, end_ns) = match fates[at] {
-                0 => (Fate::Unknown, u64::MAX),
-                1 => (Fate::Aborted, start_ns + length),
-                _ => (Fate::Committed, start_ns + length),
+            let (outcome, end_ns) = match fates[at] {
+                0 => (TransactionOutcome::Unknown, u64::MAX),
+                1 => (TransactionOutcome::Aborted, start_ns + length),
+                _ => (TransactionOutcome::Committed, start_ns + length),
             };
-            let micros = micros.iter().map(&mut answer).collect();
-            Transaction { id: at as u32, client: at as u32, start_ns, end_ns, fate, micros }
+            let micro_ops = micro_ops.iter().map(&mut answer).collect();
+            Transaction { id: at as u32, client: at as u32, start_ns, end_ns, outcome, micro_ops }
         };
-        asked.iter().enumerate().map(&mut of).collect()
+        requested.iter().enumerate().map(&mut of).collect()
     }
 }
 
@@ -383,41 +406,41 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_happens_one_after_the_other_passes(transactions in any_serial_history()) {
-        prop_assert_eq!(findings(&transactions, Consistency::StrictSerializable), []);
+    fn serial_histories_pass(transactions in any_serial_history()) {
+        prop_assert_eq!(find_anomalies(&transactions, ConsistencyLevel::StrictSerializable), []);
     }
 
     #[test]
-    fn the_verdict_is_that_of_a_search_through_all_orders(transactions in any_small_history()) {
+    fn verdict_matches_exhaustive_search(transactions in any_small_history()) {
         let promises = [
-            Consistency::ReadUncommitted,
-            Consistency::ReadCommitted,
-            Consistency::SnapshotIsolation,
-            Consistency::Serializable,
-            Consistency::StrictSerializable,
+            ConsistencyLevel::ReadUncommitted,
+            ConsistencyLevel::ReadCommitted,
+            ConsistencyLevel::SnapshotIsolation,
+            ConsistencyLevel::Serializable,
+            ConsistencyLevel::StrictSerializable,
         ];
-        let is_broken = promises.map(|promised| !findings(&transactions, promised).is_empty());
-        prop_assert!(is_broken.is_sorted(), "who breaks a promise breaks the stronger ones: {:?}", is_broken);
-        for (promised, by_clock) in [(Consistency::Serializable, false), (Consistency::StrictSerializable, true)] {
-            let found = findings(&transactions, promised);
-            prop_assert_eq!(found.is_empty(), some_order_explains(&transactions, by_clock), "{} {:?}", promised, found);
+        let is_broken = promises.map(|consistency| !find_anomalies(&transactions, consistency).is_empty());
+        prop_assert!(is_broken.is_sorted(), "a violation of one model must also violate all stronger models: {:?}", is_broken);
+        for (consistency, is_real_time) in [(ConsistencyLevel::Serializable, false), (ConsistencyLevel::StrictSerializable, true)] {
+            let found = find_anomalies(&transactions, consistency);
+            prop_assert_eq!(found.is_empty(), some_order_explains(&transactions, is_real_time), "{} {:?}", consistency, found);
         }
-        let tried: Vec<&Transaction> = transactions.iter().filter(|tried| tried.fate != Fate::Aborted).collect();
-        let is_explained = snapshots_explain(&tried, &[BTreeMap::new()]);
-        let found = findings(&transactions, Consistency::SnapshotIsolation);
+        let candidate: Vec<&Transaction> = transactions.iter().filter(|candidate| candidate.outcome != TransactionOutcome::Aborted).collect();
+        let is_explained = snapshots_explain(&candidate, &[BTreeMap::new()]);
+        let found = find_anomalies(&transactions, ConsistencyLevel::SnapshotIsolation);
         prop_assert_eq!(found.is_empty(), is_explained, "{:?}", found);
     }
 }
 
-/// Drawn histories are worth something only if they are of all kinds.
+/// The property tests are useful only if the generator produces every kind of history.
 #[test]
-fn drawn_histories_have_every_kind_of_anomaly_and_none() {
+fn generator_produces_valid_histories_and_every_anomaly() {
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
     let (mut runner, mut kinds) = (TestRunner::deterministic(), BTreeSet::new());
     for _ in 0..4000 {
-        let transactions = any_small_history().new_tree(&mut runner).expect("it can be drawn").current();
-        let found = findings(&transactions, Consistency::StrictSerializable);
+        let transactions = any_small_history().new_tree(&mut runner).expect("the strategy generates a value").current();
+        let found = find_anomalies(&transactions, ConsistencyLevel::StrictSerializable);
         kinds.extend(found.iter().map(|finding| Some((finding.anomaly, finding.is_real_time))));
         kinds.extend(found.is_empty().then_some(None));
     }

@@ -1,47 +1,52 @@
-//! The class is the network: each phone in the room is a customer of a simulated store that sells theatre seats.
+//! A classroom game in which each student's phone is a customer of a simulated store that sells theatre seats.
 //!
-//! A round is one run. It keeps pace with the clock on the wall while people buy and the teacher breaks things, and is then
-//! repeated under Raft with the same purchases and the same faults. What was played is a scenario like any other.
+//! A round is one run, paced in real time while students buy seats and the teacher injects faults. The round is then
+//! replayed under Raft with the same purchases and faults. A played round is an ordinary scenario.
 //!
-//! * [`players`]: who plays, and how much one phone may do. [`round`]: a sale. [`books`]: who was told what, and who is in the list.
-//! * [`play`]: the runs. [`state`]: what the servers and the run share.
-//! * [`teacher`]: the page that is projected, for this machine only. [`phones`]: all that the room's network can reach.
+//! * [`players`]: the players and their rate limits.
+//! * [`round`]: the state of one sale.
+//! * [`ledger`]: the outcome of each purchase and the final owner of each seat.
+//! * [`runner`]: runs and replays a round.
+//! * [`state`]: the state shared by the HTTP servers and the run.
+//! * [`teacher`]: the projected page, served only to the local machine.
+//! * [`phones`]: the endpoints exposed to the room's network.
 
-pub(crate) mod books;
+pub(crate) mod ledger;
 pub(crate) mod phones;
-pub(crate) mod play;
 pub(crate) mod players;
 pub(crate) mod round;
+pub(crate) mod runner;
 pub(crate) mod state;
 pub(crate) mod teacher;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use phones::CONNECTIONS;
+pub(crate) use phones::CONNECTION_LIMITS;
 
 use axum::Router;
 use rand::random_range;
 use std::net::SocketAddr;
 
-/// Letters of a join code: those that nobody reads as others.
-const LETTERS: &[u8] = b"abcdefghjkmnpqrstuvwxyz";
-const CODE: usize = 5;
+/// The letters used in join codes, excluding those that are easily confused.
+const JOIN_CODE_ALPHABET: &[u8] = b"abcdefghjkmnpqrstuvwxyz";
+const JOIN_CODE_LEN: usize = 5;
 
-/// A class that can be joined.
-pub(crate) struct Opened {
-    /// Where phones go, with the join code.
-    pub address: String,
-    /// To be served to this machine alone.
+/// The join URL and HTTP routers of a class.
+pub(crate) struct ClassSession {
+    /// The URL for phones, including the join code.
+    pub join_url: String,
+    /// The teacher's routes. Must be served only to the local machine.
     pub teacher: Router,
-    /// To be served to the room.
+    /// The routes served to the room's network.
     pub phones: Router,
 }
 
-/// Opens a class whose phones come to `address`, and whose sales take `length_ms`.
-pub(crate) fn open(address: SocketAddr, length_ms: u64) -> Opened {
-    let code: String = (0..CODE).map(|_| char::from(LETTERS[random_range(0..LETTERS.len())])).collect();
-    let address = format!("http://{address}/{code}");
-    let shared = state::Shared::new(length_ms);
-    let teacher = teacher::router(shared.clone(), &address);
-    Opened { address, teacher, phones: phones::router(shared, &code) }
+/// Creates a class that phones join at `join_url`, with sales that last `length_ms`.
+pub(crate) fn open(join_url: SocketAddr, length_ms: u64) -> ClassSession {
+    let code: String =
+        (0..JOIN_CODE_LEN).map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())])).collect();
+    let join_url = format!("http://{join_url}/{code}");
+    let shared = state::SharedClass::new(length_ms);
+    let teacher = teacher::router(shared.clone(), &join_url);
+    ClassSession { join_url, teacher, phones: phones::router(shared, &code) }
 }

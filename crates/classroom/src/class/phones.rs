@@ -1,14 +1,14 @@
-//! What the phones in the room see: one page, and what the game needs.
+//! The page and API served to the students' phones.
 //!
-//! Everything is below the join code, and whoever has it wrong waits before they hear that there is nothing. A phone shows a
-//! secret token with each request, which its browser keeps as a cookie for this server's pages alone; nothing that it sends can
-//! name another player. Requests are small, and few a second ([`players`](super::players)).
+//! All routes are under the join code, and a wrong code gets a delayed 404. Each request carries a secret token in a
+//! cookie scoped to these routes, so a phone cannot act as another player. Requests are limited in size and rate (see
+//! [`players`](super::players)).
 
-use super::books::{Ending, holders};
-use super::players::Refused;
+use super::ledger::{PurchaseOutcome, receipt_holders};
+use super::players::AuthError;
 use super::round::Round;
-use super::state::{Class, Phase, Shared, written};
-use crate::lab::serve::{Connections, json, refused, typed};
+use super::state::{ClassState, RoundPhase, SharedClass, to_json};
+use crate::playground::server::{ConnectionLimits, error_reply, read_json_body, text_response};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -21,37 +21,37 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// One phone holds one connection while it waits for news, and another when it buys. No address can take a great part of them.
-pub(crate) const CONNECTIONS: Connections =
-    Connections { most: 500, most_from_one: 100, lasting: Duration::from_secs(40) };
-/// The longest that a phone has to say, in bytes.
-const REQUEST_BYTES: usize = 256;
-/// Who tries codes has to be patient.
-const WRONG_CODE: Duration = Duration::from_millis(500);
-const COOKIE: &str = "player";
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
+/// Connection limits. A phone uses one connection for long polling and another to buy. The per-address limit stops one
+/// device from exhausting the total.
+pub(crate) const CONNECTION_LIMITS: ConnectionLimits =
+    ConnectionLimits { max_total: 500, max_per_address: 100, max_lifetime: Duration::from_secs(40) };
+const MAX_REQUEST_BYTES: usize = 256;
+/// The delay before a 404, which slows down guessing of the join code.
+const WRONG_CODE_DELAY: Duration = Duration::from_millis(500);
+const COOKIE_NAME: &str = "player";
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// What a phone shows.
+/// The state displayed on a phone.
 #[derive(Serialize)]
-struct View<'a> {
+struct PhoneView<'a> {
     name: &'a str,
     side: &'a str,
-    phase: Phase,
-    /// Whether this phone plays in the latest round.
+    phase: RoundPhase,
+    /// Whether this player takes part in the current round.
     plays: bool,
-    /// The seat on sale, or that which this phone still asks for.
+    /// The seat of a pending purchase, or else the seat on sale.
     seat: Option<&'a str>,
-    /// What became of that purchase.
-    told: Option<Told<'a>>,
+    /// The outcome of the purchase of that seat.
+    told: Option<OutcomeView<'a>>,
     receipts: Vec<Receipt<'a>>,
-    /// The seats that it would have got under Raft.
+    /// The seats that this player would have got under Raft.
     raft: Option<Vec<&'a str>>,
 }
 
 #[derive(Serialize)]
 #[serde(tag = "how", rename_all = "snake_case")]
-enum Told<'a> {
+enum OutcomeView<'a> {
     Asking,
     Yours,
     Sold { to: Option<&'a str> },
@@ -61,116 +61,119 @@ enum Told<'a> {
 #[derive(Serialize)]
 struct Receipt<'a> {
     seat: &'a str,
-    /// Whose name the list has, once it is read.
+    /// The owner according to the servers, once the sale has ended.
     list: Option<Option<&'a str>>,
     is_good: bool,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Join {
+struct JoinRequest {
     name: String,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Buy {
+struct BuyRequest {
     seat: String,
 }
 
-/// What is answered to phones that know the code.
-pub(crate) fn router(shared: Arc<Shared>, code: &str) -> Router {
+/// Returns the routes for phones, all under the join code.
+pub(crate) fn router(shared: Arc<SharedClass>, code: &str) -> Router {
     let html = include_str!("page/phone.html").replace("{{code}}", code);
-    let page = move || async move { typed("text/html", html) };
-    let file = |media, text: &'static str| get(move || async move { typed(media, text) });
-    let below = |path: &str| format!("/{code}{path}");
+    let page = move || async move { text_response("text/html", html) };
+    let file = |media, text: &'static str| get(move || async move { text_response(media, text) });
+    let route_path = |path: &str| format!("/{code}{path}");
     Router::new()
-        .route(&below(""), get(page.clone()))
-        .route(&below("/"), get(page))
-        .route(&below("/phone.mjs"), file("text/javascript", include_str!("page/phone.mjs")))
-        .route(&below("/phone.css"), file("text/css", include_str!("page/phone.css")))
-        .route(&below("/news"), get(news))
-        .route(&below("/join"), post(join))
-        .route(&below("/buy"), post(buy))
-        .fallback(nothing)
-        .layer(middleware::from_fn(with_policy))
+        .route(&route_path(""), get(page.clone()))
+        .route(&route_path("/"), get(page))
+        .route(&route_path("/phone.mjs"), file("text/javascript", include_str!("page/phone.mjs")))
+        .route(&route_path("/phone.css"), file("text/css", include_str!("page/phone.css")))
+        .route(&route_path("/news"), get(poll_updates))
+        .route(&route_path("/join"), post(join))
+        .route(&route_path("/buy"), post(buy))
+        .fallback(delayed_not_found)
+        .layer(middleware::from_fn(add_security_headers))
         .with_state((shared, format!("/{code}")))
 }
 
-type Known = State<(Arc<Shared>, String)>;
+type RouterState = State<(Arc<SharedClass>, String)>;
 
-async fn with_policy(request: Request, next: Next) -> Response {
+async fn add_security_headers(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
-    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CONTENT_SECURITY_POLICY));
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 
-async fn nothing() -> StatusCode {
-    sleep(WRONG_CODE).await;
+async fn delayed_not_found() -> StatusCode {
+    sleep(WRONG_CODE_DELAY).await;
     StatusCode::NOT_FOUND
 }
 
-/// The token that a phone shows.
+/// Returns the player token from the request's cookie.
 fn token(request: &Request) -> Option<&str> {
     let cookies = request.headers().get(header::COOKIE)?.to_str().ok()?;
-    cookies.split("; ").find_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='))
+    cookies.split("; ").find_map(|cookie| cookie.strip_prefix(COOKIE_NAME)?.strip_prefix('='))
 }
 
-/// Why a request is refused, in a sentence.
-struct Refusal(StatusCode, String);
+/// A rejected request: the status code and a message for the user.
+struct Rejection(StatusCode, String);
 
-impl IntoResponse for Refusal {
+impl IntoResponse for Rejection {
     fn into_response(self) -> Response {
-        refused(self.0, &self.1)
+        error_reply(self.0, &self.1)
     }
 }
 
-/// The player who asks; none if they have not joined.
-fn player(shared: &Shared, request: &Request) -> Result<Option<u32>, Refusal> {
+/// Returns the player who sent `request`, or `None` if the sender has not joined.
+fn authenticate(shared: &SharedClass, request: &Request) -> Result<Option<u32>, Rejection> {
     let Some(token) = token(request) else { return Ok(None) };
-    match shared.with(|class| class.players.asks(token, Instant::now())) {
+    match shared.with(|class| class.players.authorize(token, Instant::now())) {
         Ok(player) => Ok(Some(player)),
-        Err(Refused::Unknown) => Ok(None),
-        Err(Refused::TooOften) => Err(Refusal(StatusCode::TOO_MANY_REQUESTS, "Not so fast.".into())),
+        Err(AuthError::UnknownToken) => Ok(None),
+        Err(AuthError::RateLimited) => {
+            Err(Rejection(StatusCode::TOO_MANY_REQUESTS, "Too many requests. Please wait a moment.".into()))
+        }
     }
 }
 
-async fn news(State((shared, _)): Known, request: Request) -> Result<Response, Refusal> {
-    let player = player(&shared, &request)?;
-    let knows = request.uri().query().unwrap_or_default();
-    let seen = |class: &Class| written(&player.and_then(|player| view(class, player)));
-    Ok(typed("application/json", shared.news(knows, seen).await))
+async fn poll_updates(State((shared, _)): RouterState, request: Request) -> Result<Response, Rejection> {
+    let player = authenticate(&shared, &request)?;
+    let known_version = request.uri().query().unwrap_or_default();
+    let render = |class: &ClassState| to_json(&player.and_then(|player| view(class, player)));
+    Ok(text_response("application/json", shared.long_poll(known_version, render).await))
 }
 
-async fn join(State((shared, path)): Known, request: Request) -> Result<Response, Refusal> {
+async fn join(State((shared, path)): RouterState, request: Request) -> Result<Response, Rejection> {
     let from = request.extensions().get::<IpAddr>().copied().unwrap_or([0, 0, 0, 0].into());
-    if player(&shared, &request)?.is_some() {
-        return Ok(typed("application/json", "{}"));
+    if authenticate(&shared, &request)?.is_some() {
+        return Ok(text_response("application/json", "{}"));
     }
-    let Join { name } = read(request).await?;
-    let joined = shared.change(|class| class.players.join(&name, from, Instant::now()));
-    // The refusal of a name is an answer like any other, to be shown beside it.
-    let token = joined.map_err(|why| Refusal(StatusCode::OK, why))?;
+    let JoinRequest { name } = read_json(request).await?;
+    let joined = shared.update(|class| class.players.join(&name, from, Instant::now()));
+    // A rejected name is a normal response, which the page shows next to the input field.
+    let token = joined.map_err(|reason| Rejection(StatusCode::OK, reason))?;
     let cookie = format!("{COOKIE}={token}; Path={path}; Max-Age=86400; HttpOnly; SameSite=Strict");
-    Ok(([(header::SET_COOKIE, cookie)], typed("application/json", "{}")).into_response())
+    Ok(([(header::SET_COOKIE, cookie)], text_response("application/json", "{}")).into_response())
 }
 
-async fn buy(State((shared, _)): Known, request: Request) -> Result<Response, Refusal> {
-    let player = player(&shared, &request)?.ok_or(Refusal(StatusCode::FORBIDDEN, "Join first.".into()))?;
-    let Buy { seat } = read(request).await?;
-    shared.change(|class| class.round.as_mut().map(|round| round.wants(player, &seat)));
-    Ok(typed("application/json", "{}"))
+async fn buy(State((shared, _)): RouterState, request: Request) -> Result<Response, Rejection> {
+    let player = authenticate(&shared, &request)?.ok_or(Rejection(StatusCode::FORBIDDEN, "Join first.".into()))?;
+    let BuyRequest { seat } = read_json(request).await?;
+    shared.update(|class| class.round.as_mut().map(|round| round.buy_named_seat(player, &seat)));
+    Ok(text_response("application/json", "{}"))
 }
 
-async fn read<T: for<'a> Deserialize<'a>>(request: Request) -> Result<T, Refusal> {
-    let text = json(request, REQUEST_BYTES, None).await.map_err(|(status, why)| Refusal(status, why))?;
-    serde_json::from_str(&text).map_err(|error| Refusal(StatusCode::BAD_REQUEST, error.to_string()))
+async fn read_json<T: for<'a> Deserialize<'a>>(request: Request) -> Result<T, Rejection> {
+    let text =
+        read_json_body(request, MAX_REQUEST_BYTES, None).await.map_err(|(status, reason)| Rejection(status, reason))?;
+    serde_json::from_str(&text).map_err(|error| Rejection(StatusCode::BAD_REQUEST, error.to_string()))
 }
 
-fn view(class: &Class, id: u32) -> Option<View<'_>> {
+fn view(class: &ClassState, id: u32) -> Option<PhoneView<'_>> {
     let player = class.players.iter().find(|player| player.id == id)?;
-    let mut view = View {
+    let mut view = PhoneView {
         name: &player.name,
         side: if player.side == 0 { "east" } else { "west" },
         phase: class.phase,
@@ -182,35 +185,41 @@ fn view(class: &Class, id: u32) -> Option<View<'_>> {
     };
     if let Some((round, client)) = class.round.as_ref().and_then(|round| Some((round, round.client(id)?))) {
         view.plays = true;
-        let waits = round.endings.iter().find(|((_, other), ending)| *other == client && **ending == Ending::Asking);
-        let seat = waits.map(|((seat, _), _)| *seat).or_else(|| round.on_sale());
-        view.seat = seat.map(|seat| round.seat(seat));
-        view.told = seat.and_then(|seat| round.endings.get(&(seat, client))).map(|ending| told(round, *ending));
+        let pending = round
+            .outcomes
+            .iter()
+            .find(|((_, other), outcome)| *other == client && **outcome == PurchaseOutcome::Pending);
+        let seat = pending.map(|((seat, _), _)| *seat).or_else(|| round.on_sale());
+        view.seat = seat.map(|seat| round.seat_name(seat));
+        view.told =
+            seat.and_then(|seat| round.outcomes.get(&(seat, client))).map(|outcome| outcome_view(round, *outcome));
         view.receipts = receipts(round, client);
-        let got = |seat: &u32| holders(&round.books[1].endings, *seat).any(|holder| holder == client);
-        let seats = || (0..round.scenario.workload.keys).filter(got).map(|seat| round.seat(seat));
-        view.raft = (round.books.len() > 1).then(|| seats().collect());
+        let got = |seat: &u32| receipt_holders(&round.ledgers[1].outcomes, *seat).any(|holder| holder == client);
+        let seats = || (0..round.scenario.workload.keys).filter(got).map(|seat| round.seat_name(seat));
+        view.raft = (round.ledgers.len() > 1).then(|| seats().collect());
     }
     Some(view)
 }
 
-fn told(round: &Round, ending: Ending) -> Told<'_> {
-    match ending {
-        Ending::Asking => Told::Asking,
-        Ending::Yours => Told::Yours,
-        Ending::Sold(to) => Told::Sold { to: to.map(|to| round.customers[to as usize].name.as_str()) },
-        Ending::Unknown => Told::Unknown,
+fn outcome_view(round: &Round, outcome: PurchaseOutcome) -> OutcomeView<'_> {
+    match outcome {
+        PurchaseOutcome::Pending => OutcomeView::Asking,
+        PurchaseOutcome::Confirmed => OutcomeView::Yours,
+        PurchaseOutcome::AlreadySold(to) => {
+            OutcomeView::Sold { to: to.map(|to| round.customers[to as usize].name.as_str()) }
+        }
+        PurchaseOutcome::Unknown => OutcomeView::Unknown,
     }
 }
 
-/// The receipts of a client, and, once the servers' list is read, what they are worth.
+/// Returns the receipts of `client` and, once the final owners are known, whether each is valid.
 fn receipts(round: &Round, client: u32) -> Vec<Receipt<'_>> {
-    let seats =
-        (0..round.scenario.workload.keys).filter(|seat| round.endings.get(&(*seat, client)) == Some(&Ending::Yours));
+    let seats = (0..round.scenario.workload.keys)
+        .filter(|seat| round.outcomes.get(&(*seat, client)) == Some(&PurchaseOutcome::Confirmed));
     let receipt = |seat: u32| {
-        let owner = round.books.first().map(|books| books.list[seat as usize]);
+        let owner = round.ledgers.first().map(|ledger| ledger.owners[seat as usize]);
         let list = owner.map(|owner| owner.map(|owner| round.customers[owner as usize].name.as_str()));
-        Receipt { seat: round.seat(seat), list, is_good: owner.is_none_or(|owner| owner == Some(client)) }
+        Receipt { seat: round.seat_name(seat), list, is_good: owner.is_none_or(|owner| owner == Some(client)) }
     };
     seats.map(receipt).collect()
 }

@@ -1,27 +1,26 @@
-//! Who plays: phones, players at the teacher's keyboard, and bots; and what one phone may do.
+//! The players (phones, keyboard players and bots) and the limits on each phone.
 
 use rand::random;
-use schism::history::visible::acts;
+use schism::history::escape::needs_escaping;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// How many may play: the playground runs no more clients, and a saved round is to be opened there.
-pub(crate) const PLACES: usize = 64;
-/// How many phones may come from one address, so that one of them cannot take all places. Where a whole class has one address
-/// (behind a router of its own), it fits.
-const FROM_ONE_ADDRESS: usize = PLACES / 2;
-/// Characters of a name.
-const NAME: usize = 16;
-/// A phone that was silent for so long gives way when all places are taken.
-const GONE: Duration = Duration::from_secs(60);
-/// How many requests a phone may send at once, and how many a second in the long run.
-const REQUESTS: f64 = 20.0;
+/// The maximum number of players. Matches the playground's client limit, so that a saved round can be opened there.
+pub(crate) const MAX_PLAYERS: usize = 64;
+/// The maximum number of phones per IP address. One device cannot take every slot, but a class behind a NAT router
+/// still fits.
+const MAX_PLAYERS_PER_ADDRESS: usize = MAX_PLAYERS / 2;
+const MAX_NAME_CHARS: usize = 16;
+/// The idle time after which a phone can be evicted from a full class.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The capacity of each phone's token bucket.
+const REQUEST_BURST: f64 = 20.0;
 const REQUESTS_PER_SECOND: f64 = 10.0;
 
-/// At the teacher's keyboard: the key, a name, and a side.
-const KEYBOARD: [(char, &str, usize); 4] = [('a', "Ana", 0), ('s', "Sam", 0), ('k', "Kim", 1), ('l', "Leo", 1)];
-/// They play when there are few people.
-const BOTS: [&str; 20] = [
+/// The key, name and side of each player at the teacher's keyboard.
+const KEYBOARD_PLAYERS: [(char, &str, usize); 4] = [('a', "Ana", 0), ('s', "Sam", 0), ('k', "Kim", 1), ('l', "Leo", 1)];
+/// The names of the bots that fill up a small class.
+const BOT_NAMES: [&str; 20] = [
     "Ada",
     "Alan",
     "Barbara",
@@ -44,51 +43,51 @@ const BOTS: [&str; 20] = [
     "Tony",
 ];
 
-/// Somebody who plays.
+/// A participant in the game.
 #[derive(Debug, Clone)]
 pub(crate) struct Player {
-    /// Unique in this class.
+    /// An ID that is unique within the class.
     pub id: u32,
-    /// Unique among those who play.
+    /// A name that is unique among the current players.
     pub name: String,
-    /// The site at which they buy, by its number.
+    /// The index of the site at which the player buys.
     pub side: usize,
-    /// By which they buy.
-    pub hand: Hand,
+    /// The source of the player's input.
+    pub controller: Controller,
 }
 
-/// What a player buys with.
+/// The source of a player's input.
 #[derive(Debug, Clone)]
-pub(crate) enum Hand {
+pub(crate) enum Controller {
     /// A phone in the room.
-    Phone(Phone),
-    /// A key of the teacher's keyboard.
+    Phone(PhoneSession),
+    /// A key on the teacher's keyboard.
     Key(char),
-    /// The program.
+    /// An automated player.
     Bot,
 }
 
-/// What is known of a phone.
+/// The session of a phone.
 #[derive(Debug, Clone)]
-pub(crate) struct Phone {
-    /// It shows this with every request, and nobody else knows it.
+pub(crate) struct PhoneSession {
+    /// The secret that authenticates the phone's requests.
     token: String,
     address: IpAddr,
-    /// When it sent its last request, and how many it may send at once then.
-    seen: Instant,
-    left: f64,
+    /// The time of the last request, at which `allowance` was updated.
+    last_seen: Instant,
+    allowance: f64,
 }
 
-/// Why a phone's request is not answered.
+/// The reason why a phone's request is rejected.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Refused {
+pub(crate) enum AuthError {
     /// No player has this token.
-    Unknown,
-    /// It asks too often.
-    TooOften,
+    UnknownToken,
+    /// The phone has exceeded its rate limit.
+    RateLimited,
 }
 
-/// All who play.
+/// The players of a class.
 #[derive(Default)]
 pub(crate) struct Players {
     players: Vec<Player>,
@@ -96,111 +95,112 @@ pub(crate) struct Players {
 }
 
 impl Players {
-    /// All of them, in the order in which they came.
+    /// Returns the players in the order in which they joined.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Player> {
         self.players.iter()
     }
 
-    /// A phone joins, at the side where fewer are. Returns its token.
+    /// Adds a phone to the side with fewer players and returns its token.
     ///
     /// # Errors
-    /// In a sentence for whoever holds the phone.
+    /// Returns a message for the user if the name is invalid, or if the class or the address has reached its limit.
     pub(crate) fn join(&mut self, name: &str, address: IpAddr, now: Instant) -> Result<String, String> {
         let name: String = name.split_whitespace().collect::<Vec<_>>().join(" ");
-        if name.chars().count() > NAME || name.contains(acts) || !name.contains(char::is_alphabetic) {
-            return Err(format!("A name has 1 to {NAME} letters."));
+        if name.chars().count() > MAX_NAME_CHARS || name.contains(needs_escaping) || !name.contains(char::is_alphabetic)
+        {
+            return Err(format!("Enter a name of 1 to {MAX_NAME_CHARS} characters."));
         }
-        // The teacher's own machine may try it with many windows.
-        let is_own = address.is_loopback();
+        // Exempt the teacher's machine, which may test the game with many windows.
+        let is_local = address.is_loopback();
         let phones = self.players.iter().filter_map(Player::phone);
-        if !is_own && phones.filter(|phone| phone.address == address).count() >= FROM_ONE_ADDRESS {
-            return Err("Too many have joined from your address.".into());
+        if !is_local && phones.filter(|phone| phone.address == address).count() >= MAX_PLAYERS_PER_ADDRESS {
+            return Err("Too many players have joined from your address.".into());
         }
-        if self.players.len() >= PLACES {
-            let is_gone = |player: &Player| player.phone().is_some_and(|phone| now - phone.seen > GONE);
-            let gone = self.players.iter().position(is_gone).ok_or("All places are taken.")?;
-            self.players.remove(gone);
+        if self.players.len() >= MAX_PLAYERS {
+            let is_idle = |player: &Player| player.phone().is_some_and(|phone| now - phone.last_seen > IDLE_TIMEOUT);
+            let idle = self.players.iter().position(is_idle).ok_or("The class is full.")?;
+            self.players.remove(idle);
         }
         let token = format!("{:016x}{:016x}", random::<u64>(), random::<u64>());
-        let phone = Phone { token: token.clone(), address, seen: now, left: REQUESTS };
-        let on = |side| self.players.iter().filter(|player| player.side == side).count();
-        let side = match on(0).cmp(&on(1)) {
+        let phone = PhoneSession { token: token.clone(), address, last_seen: now, allowance: REQUEST_BURST };
+        let count_on = |side| self.players.iter().filter(|player| player.side == side).count();
+        let side = match count_on(0).cmp(&count_on(1)) {
             std::cmp::Ordering::Less => 0,
             std::cmp::Ordering::Equal => usize::from(random::<bool>()),
             std::cmp::Ordering::Greater => 1,
         };
-        self.add(&name, side, Hand::Phone(phone));
+        self.add(&name, side, Controller::Phone(phone));
         Ok(token)
     }
 
-    /// The player with this token, who sends a request now.
+    /// Authenticates a request, charges it to the phone's rate limit, and returns the player ID.
     ///
     /// # Errors
-    /// If nobody has it, or it comes too often.
-    pub(crate) fn asks(&mut self, token: &str, now: Instant) -> Result<u32, Refused> {
+    /// Returns an error if the token is unknown or the rate limit is exceeded.
+    pub(crate) fn authorize(&mut self, token: &str, now: Instant) -> Result<u32, AuthError> {
         for player in &mut self.players {
-            if let Hand::Phone(phone) = &mut player.hand
+            if let Controller::Phone(phone) = &mut player.controller
                 && phone.token == token
             {
-                let earned = (now - phone.seen).as_secs_f64() * REQUESTS_PER_SECOND;
-                phone.left = (phone.left + earned).min(REQUESTS) - 1.0;
-                phone.seen = now;
-                if phone.left < 0.0 {
-                    phone.left = 0.0;
-                    return Err(Refused::TooOften);
+                let earned = (now - phone.last_seen).as_secs_f64() * REQUESTS_PER_SECOND;
+                phone.allowance = (phone.allowance + earned).min(REQUEST_BURST) - 1.0;
+                phone.last_seen = now;
+                if phone.allowance < 0.0 {
+                    phone.allowance = 0.0;
+                    return Err(AuthError::RateLimited);
                 }
                 return Ok(player.id);
             }
         }
-        Err(Refused::Unknown)
+        Err(AuthError::UnknownToken)
     }
 
-    /// The players of the keyboard come, or go.
+    /// Adds the keyboard players, or removes them if they are present.
     pub(crate) fn toggle_keyboard(&mut self) {
         let before = self.players.len();
-        self.players.retain(|player| !matches!(player.hand, Hand::Key(_)));
+        self.players.retain(|player| !matches!(player.controller, Controller::Key(_)));
         if self.players.len() == before {
-            for (key, name, side) in KEYBOARD {
-                self.add(name, side, Hand::Key(key));
+            for (key, name, side) in KEYBOARD_PLAYERS {
+                self.add(name, side, Controller::Key(key));
             }
         }
     }
 
-    /// Bots come until there are twenty players, or all of them go.
+    /// Adds bots until there are twenty players, or removes all bots if there are any.
     pub(crate) fn toggle_bots(&mut self) {
         let before = self.players.len();
-        self.players.retain(|player| !matches!(player.hand, Hand::Bot));
+        self.players.retain(|player| !matches!(player.controller, Controller::Bot));
         if self.players.len() == before {
-            for name in BOTS.iter().skip(before) {
+            for name in BOT_NAMES.iter().skip(before) {
                 let west = self.players.iter().filter(|player| player.side == 1).count();
-                self.add(name, usize::from(west * 2 < self.players.len()), Hand::Bot);
+                self.add(name, usize::from(west * 2 < self.players.len()), Controller::Bot);
             }
         }
     }
 
-    /// Sends somebody out. Their phone has to join again.
+    /// Removes a player. The phone must join again to continue.
     pub(crate) fn remove(&mut self, id: u32) {
         self.players.retain(|player| player.id != id);
     }
 
-    fn add(&mut self, name: &str, side: usize, hand: Hand) {
-        if self.players.len() >= PLACES {
+    fn add(&mut self, name: &str, side: usize, controller: Controller) {
+        if self.players.len() >= MAX_PLAYERS {
             return;
         }
         let is_free = |name: &str| !self.players.iter().any(|player| player.name.to_lowercase() == name.to_lowercase());
         let numbered = (2..).map(|number| format!("{name} {number}"));
         let mut names = std::iter::once(name.to_owned()).chain(numbered);
-        let name = names.find(|name| is_free(name)).expect("some number is free");
+        let name = names.find(|name| is_free(name)).expect("the sequence of numbered names is infinite");
         self.last_id += 1;
-        self.players.push(Player { id: self.last_id, name, side, hand });
+        self.players.push(Player { id: self.last_id, name, side, controller });
     }
 }
 
 impl Player {
-    fn phone(&self) -> Option<&Phone> {
-        match &self.hand {
-            Hand::Phone(phone) => Some(phone),
-            Hand::Key(_) | Hand::Bot => None,
+    fn phone(&self) -> Option<&PhoneSession> {
+        match &self.controller {
+            Controller::Phone(phone) => Some(phone),
+            Controller::Key(_) | Controller::Bot => None,
         }
     }
 }
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sides_stay_balanced_and_names_are_told_apart() {
+    fn sides_stay_balanced_and_names_are_unique() {
         let mut players = Players::default();
         let now = Instant::now();
         for last in 0..10 {
@@ -227,38 +227,39 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_a_name() {
+    fn names_are_validated() {
         let join = |name: &str| Players::default().join(name, address(1), Instant::now()).is_ok();
-        assert!(join("Zoë") && join("<b>Ana</b>") && join("张伟"), "text is shown as text");
+        assert!(join("Zoë") && join("<b>Ana</b>") && join("张伟"), "any printable name is accepted");
         assert!(!join("") && !join("  ") && !join("123") && !join("\u{202e}Ana") && !join("An\u{1b}a"));
         assert!(!join("Anastasia Romanowa"), "too long");
     }
 
     #[test]
-    fn one_phone_cannot_take_all_places() {
+    fn one_address_cannot_fill_the_class() {
         let mut players = Players::default();
         let now = Instant::now();
         let joined = (0..100).filter(|_| players.join("Eve", address(1), now).is_ok()).count();
-        assert!((30..=PLACES / 2).contains(&joined), "a class fits, and another one beside it");
-        let others = (0..PLACES - joined).filter(|last| players.join("Bob", address(2 + *last as u8), now).is_ok());
-        assert_eq!(others.count(), PLACES - joined);
-        assert_eq!(players.join("Ana", address(200), now), Err("All places are taken.".into()));
-        // Those that are gone give way.
-        let later = now + GONE + Duration::from_secs(1);
+        assert!((30..=MAX_PLAYERS / 2).contains(&joined), "one address can hold a class but at most half of all slots");
+        let others =
+            (0..MAX_PLAYERS - joined).filter(|last| players.join("Bob", address(2 + *last as u8), now).is_ok());
+        assert_eq!(others.count(), MAX_PLAYERS - joined);
+        assert_eq!(players.join("Ana", address(200), now), Err("The class is full.".into()));
+        // Idle phones are evicted.
+        let later = now + IDLE_TIMEOUT + Duration::from_secs(1);
         assert!(players.join("Ana", address(200), later).is_ok());
-        assert_eq!(players.iter().count(), PLACES);
+        assert_eq!(players.iter().count(), MAX_PLAYERS);
     }
 
     #[test]
-    fn a_phone_that_asks_too_often_has_to_wait() {
+    fn requests_are_rate_limited_per_phone() {
         let mut players = Players::default();
         let now = Instant::now();
         let [eve, bob] = ["Eve", "Bob"].map(|name| players.join(name, address(1), now).unwrap());
-        let answered = (0..100).filter(|_| players.asks(&eve, now).is_ok()).count();
-        assert_eq!(answered, REQUESTS as usize);
-        assert_eq!(players.asks(&eve, now), Err(Refused::TooOften));
-        assert_eq!(players.asks(&bob, now), Ok(2), "it is one phone's limit");
-        assert_eq!(players.asks(&eve, now + Duration::from_secs(1)), Ok(1));
-        assert_eq!(players.asks("0123", now), Err(Refused::Unknown));
+        let accepted = (0..100).filter(|_| players.authorize(&eve, now).is_ok()).count();
+        assert_eq!(accepted, REQUEST_BURST as usize);
+        assert_eq!(players.authorize(&eve, now), Err(AuthError::RateLimited));
+        assert_eq!(players.authorize(&bob, now), Ok(2), "other phones are unaffected");
+        assert_eq!(players.authorize(&eve, now + Duration::from_secs(1)), Ok(1));
+        assert_eq!(players.authorize("0123", now), Err(AuthError::UnknownToken));
     }
 }

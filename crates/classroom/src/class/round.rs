@@ -1,125 +1,128 @@
-//! A round: one sale, its customers, and what the teacher breaks.
+//! The state of a round: one sale, its customers, and the teacher's faults.
 
-use super::books::{Books, Ending, Endings};
-use super::players::{Hand, Player, Players};
+use super::ledger::{Ledger, PurchaseOutcome, PurchaseOutcomes};
+use super::players::{Controller, Player, Players};
 use schism::history::Operation;
 use schism::kv::Key;
 use schism::rng;
-use schism::scenario::{Scenario, find};
+use schism::scenario::{Scenario, find_built_in};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// The shortest and the longest time for which a seat is on sale, in milliseconds.
-const SEAT_MS: (u64, u64) = (1000, 4000);
-/// What a minute is divided into.
-const SEATS: u64 = 15;
-/// Seats in a row of the theatre, and the first row.
-const ROW: u64 = 6;
+/// The minimum and maximum time for which a seat is on sale, in milliseconds.
+const SEAT_SALE_RANGE_MS: (u64, u64) = (1000, 4000);
+/// The target number of seats per round.
+const TARGET_SEATS: u64 = 15;
+const SEATS_PER_ROW: u64 = 6;
 const FIRST_ROW: u64 = 14;
-/// How often the teacher may break or mend something.
-const CLICKS: u32 = 100;
+/// The maximum number of times per round that the teacher can toggle a fault.
+const MAX_TOGGLES: u32 = 100;
 
-/// What the teacher can break.
+/// A component that the teacher can break.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Part {
-    /// Between the data centres.
+pub(crate) enum Component {
+    /// The link between the data centres.
     Cable,
-    /// A server, by its name.
+    /// The server with this name.
     Server(String),
 }
 
-/// The worst that the teacher has done to a round.
+/// The severity of the faults in a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Harm {
-    /// Nothing.
+pub(crate) enum FaultSeverity {
+    /// No faults.
     None,
-    /// Servers died, and a majority could still reach each other.
+    /// Servers crashed, but a majority stayed connected.
     Killed,
-    /// The cable was cut, and one side had a majority.
+    /// The sites were partitioned, and one side had a majority.
     Cut,
-    /// There was no majority whose servers could reach each other.
+    /// No connected majority existed.
     NoMajority,
 }
 
-/// A server as the run has it now.
+/// The current status of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Server {
-    /// Its name.
+pub(crate) struct ServerStatus {
+    /// The node name.
     pub name: String,
-    /// Its site's number.
+    /// The index of the server's site.
     pub side: usize,
-    /// Whether its process runs.
+    /// Whether the process is running.
     pub is_up: bool,
-    /// Whether it sells.
+    /// Whether the server acts as primary.
     pub leads: bool,
 }
 
-/// A sale, while it goes on and afterwards.
+/// A sale, in progress or finished.
 pub(crate) struct Round {
-    /// What is run.
+    /// The scenario being run.
     pub scenario: Scenario,
-    /// Which one it is in this class; also its seed.
+    /// The number of the round within the class, also used as the seed.
     pub number: u64,
-    /// By the numbers of their clients.
+    /// The players, indexed by client.
     pub customers: Vec<Player>,
-    /// The servers now.
-    pub servers: Vec<Server>,
-    /// What is to be broken now.
-    pub broken: BTreeSet<Part>,
-    /// The worst that has been broken.
-    pub harm: Harm,
-    /// The seat that was on sale when something was broken for the first time.
-    harmed: Option<u32>,
-    /// What customers are told.
-    pub endings: Endings,
-    /// The books of both runs, once there are some: those of the pair, then those of Raft.
-    pub books: Vec<Books>,
-    /// Whether nobody buys any more.
+    /// The current status of each server.
+    pub servers: Vec<ServerStatus>,
+    /// The components that the teacher has currently broken.
+    pub broken: BTreeSet<Component>,
+    /// The highest severity reached so far.
+    pub max_severity: FaultSeverity,
+    /// The seat that was on sale when the first fault was injected.
+    first_fault_seat: Option<u32>,
+    /// The outcome of each purchase.
+    pub outcomes: PurchaseOutcomes,
+    /// The ledgers of the finished runs: dual-primary first, then Raft.
+    pub ledgers: Vec<Ledger>,
+    /// Whether the sale has ended.
     pub is_closed: bool,
-    /// Simulated time.
+    /// The current simulated time.
     now_ms: u64,
-    clicks: u32,
-    /// Who bought, by the numbers of the purchases.
+    toggles: u32,
+    /// The client of each purchase, in purchase order.
     buyers: Vec<u32>,
-    /// Purchases that are not in the run yet.
+    /// The client and seat of each purchase not yet passed to the run.
     orders: Vec<(u32, u32)>,
 }
 
 impl Round {
-    /// A sale of some length to these players.
+    /// Creates a sale of `length_ms` for `players`.
     ///
     /// # Errors
-    /// If a side has none.
+    /// Returns a message for the teacher if a site has no players.
     pub(crate) fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, String> {
-        let mut scenario = find("seat-14c").expect("it is embedded").prefer_fast();
+        let mut scenario = find_built_in("seat-14c").expect("the scenario is embedded").prefer_fast();
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
         for (side, site) in scenario.sites.iter_mut().enumerate() {
             site.clients = customers.iter().filter(|player| player.side == side).count() as u16;
             if site.clients == 0 {
-                return Err(format!("Nobody buys in the {} yet. Let somebody join, or add bots.", site.name));
+                return Err(format!(
+                    "There are no players in the {} yet. Wait for players to join, or add bots.",
+                    site.name
+                ));
             }
         }
         let start_ms = scenario.workload.start_ms;
-        let seat_ms = (length_ms / SEATS).clamp(SEAT_MS.0, SEAT_MS.1);
+        let seat_ms = (length_ms / TARGET_SEATS).clamp(SEAT_SALE_RANGE_MS.0, SEAT_SALE_RANGE_MS.1);
         let seats = ((length_ms - start_ms) / seat_ms).max(1);
-        // The film's are longer, to be seen. A phone is to have its answer within 100 ms.
+        // The scenario's latencies are exaggerated for animation. A phone should get its response within 100 ms.
         (scenario.latency.local_ms, scenario.latency.wan_ms) = (3, 15);
         scenario.name = format!("class-{number}");
         scenario.title = format!("A class buys {seats} seats");
-        scenario.story.clear();
+        scenario.description.clear();
         scenario.faults.clear();
         scenario.expect.clear();
         scenario.timing.duration_ms = start_ms + seats * seat_ms;
         scenario.workload.keys = seats as u32;
         scenario.names.clients = customers.iter().map(|player| player.name.clone()).collect();
-        let name = |seat| format!("{}{}", FIRST_ROW + seat / ROW, char::from(b'A' + (seat % ROW) as u8));
+        let name =
+            |seat| format!("{}{}", FIRST_ROW + seat / SEATS_PER_ROW, char::from(b'A' + (seat % SEATS_PER_ROW) as u8));
         scenario.names.keys = (0..seats).map(name).collect();
         let topology = scenario.topology();
-        let server = |node| Server {
+        let server = |node| ServerStatus {
             name: topology.name(node).to_owned(),
-            side: topology.site_of(node).expect("a node has a site"),
+            side: topology.site_of(node).expect("every node belongs to a site"),
             is_up: true,
             leads: false,
         };
@@ -129,103 +132,104 @@ impl Round {
             number,
             customers,
             broken: BTreeSet::new(),
-            harm: Harm::None,
-            harmed: None,
-            endings: Endings::new(),
-            books: Vec::new(),
+            max_severity: FaultSeverity::None,
+            first_fault_seat: None,
+            outcomes: PurchaseOutcomes::new(),
+            ledgers: Vec::new(),
             is_closed: false,
             now_ms: 0,
-            clicks: 0,
+            toggles: 0,
             buyers: Vec::new(),
             orders: Vec::new(),
         })
     }
 
-    /// The seat that is on sale, by its number.
+    /// Returns the index of the seat that is on sale, if any.
     pub(crate) fn on_sale(&self) -> Option<u32> {
         let since = self.now_ms.checked_sub(self.scenario.workload.start_ms).filter(|_| !self.is_closed)?;
         Some((since / self.seat_ms()) as u32)
     }
 
-    /// How many seconds are left.
-    pub(crate) fn left_s(&self) -> u64 {
+    /// Returns the remaining time of the sale, in seconds.
+    pub(crate) fn remaining_s(&self) -> u64 {
         if self.is_closed { 0 } else { (self.scenario.timing.duration_ms - self.now_ms).div_ceil(1000) }
     }
 
-    /// What a seat is called.
-    pub(crate) fn seat(&self, seat: u32) -> &str {
+    /// Returns the name of a seat.
+    pub(crate) fn seat_name(&self, seat: u32) -> &str {
         &self.scenario.names.keys[seat as usize]
     }
 
-    /// The client of a player.
+    /// Returns the client index of a player.
     pub(crate) fn client(&self, player: u32) -> Option<u32> {
         self.customers.iter().position(|customer| customer.id == player).map(|client| client as u32)
     }
 
-    /// A player wants the seat of this name, and no other that may be on sale by now.
-    pub(crate) fn wants(&mut self, player: u32, seat: &str) {
-        if self.on_sale().is_some_and(|on_sale| self.seat(on_sale) == seat) {
-            self.buys(player);
+    /// Requests the seat called `seat_name` for `player`. Does nothing if that seat is no longer on sale.
+    pub(crate) fn buy_named_seat(&mut self, player: u32, seat: &str) {
+        if self.on_sale().is_some_and(|on_sale| self.seat_name(on_sale) == seat) {
+            self.buy_current_seat(player);
         }
     }
 
-    /// A player wants what is on sale. Each asks for one seat at a time, and once for each.
-    pub(crate) fn buys(&mut self, player: u32) {
+    /// Requests the seat on sale for `player`. A player can have one pending request, and can request each seat once.
+    pub(crate) fn buy_current_seat(&mut self, player: u32) {
         let Some((on_sale, client)) = self.on_sale().zip(self.client(player)) else { return };
-        let waits = self.endings.iter().any(|((_, other), ending)| *other == client && *ending == Ending::Asking);
-        if !waits && !self.endings.contains_key(&(on_sale, client)) {
-            self.endings.insert((on_sale, client), Ending::Asking);
+        let has_pending =
+            self.outcomes.iter().any(|((_, other), outcome)| *other == client && *outcome == PurchaseOutcome::Pending);
+        if !has_pending && !self.outcomes.contains_key(&(on_sale, client)) {
+            self.outcomes.insert((on_sale, client), PurchaseOutcome::Pending);
             self.orders.push((client, on_sale));
         }
     }
 
-    /// The teacher breaks what is whole, or mends what is broken.
-    pub(crate) fn toggle(&mut self, part: Part) {
-        let exists = match &part {
-            Part::Cable => true,
-            Part::Server(name) => self.servers.iter().any(|server| server.name == *name),
+    /// Breaks `component`, or repairs it if it is broken.
+    pub(crate) fn toggle(&mut self, component: Component) {
+        let exists = match &component {
+            Component::Cable => true,
+            Component::Server(name) => self.servers.iter().any(|server| server.name == *name),
         };
-        if exists && !self.is_closed && self.clicks < CLICKS {
-            self.clicks += 1;
-            if !self.broken.remove(&part) {
-                self.broken.insert(part);
+        if exists && !self.is_closed && self.toggles < MAX_TOGGLES {
+            self.toggles += 1;
+            if !self.broken.remove(&component) {
+                self.broken.insert(component);
             }
-            self.harm = self.harm.max(self.harm_now());
-            self.harmed = self.harmed.or(Some(self.on_sale().unwrap_or_default()));
+            self.max_severity = self.max_severity.max(self.current_severity());
+            self.first_fault_seat = self.first_fault_seat.or(Some(self.on_sale().unwrap_or_default()));
         }
     }
 
-    fn harm_now(&self) -> Harm {
-        let is_cut = self.broken.contains(&Part::Cable);
-        let alive = self.servers.iter().filter(|server| !self.broken.contains(&Part::Server(server.name.clone())));
+    fn current_severity(&self) -> FaultSeverity {
+        let is_partitioned = self.broken.contains(&Component::Cable);
+        let alive = self.servers.iter().filter(|server| !self.broken.contains(&Component::Server(server.name.clone())));
         let [east, west] = alive.fold([0, 0], |mut sides, server| {
             sides[server.side] += 1;
             sides
         });
-        let together = if is_cut { east.max(west) } else { east + west };
+        let largest_group = if is_partitioned { east.max(west) } else { east + west };
         match self.broken.is_empty() {
-            true => Harm::None,
-            false if together * 2 <= self.servers.len() => Harm::NoMajority,
-            false if is_cut => Harm::Cut,
-            false => Harm::Killed,
+            true => FaultSeverity::None,
+            false if largest_group * 2 <= self.servers.len() => FaultSeverity::NoMajority,
+            false if is_partitioned => FaultSeverity::Cut,
+            false => FaultSeverity::Killed,
         }
     }
 
-    /// Seats that were sold before anything was broken, and under Raft to somebody else.
-    pub(crate) fn changed_hands(&self) -> Vec<&str> {
-        let [pair, raft] = &self.books[..] else { return Vec::new() };
-        let whole = self.harmed.map_or(pair.list.len(), |seat| seat as usize);
-        let owners = pair.list.iter().zip(&raft.list).take(whole).zip(0..);
-        owners.filter(|((pair, raft), _)| pair != raft).map(|(_, seat)| self.seat(seat)).collect()
+    /// Returns the seats that were sold before the first fault but went to a different customer under Raft.
+    pub(crate) fn seats_with_different_owner(&self) -> Vec<&str> {
+        let [dual_primary, raft] = &self.ledgers[..] else { return Vec::new() };
+        let fault_free_seats = self.first_fault_seat.map_or(dual_primary.owners.len(), |seat| seat as usize);
+        let owners = dual_primary.owners.iter().zip(&raft.owners).take(fault_free_seats).zip(0..);
+        owners.filter(|((dual_primary, raft), _)| dual_primary != raft).map(|(_, seat)| self.seat_name(seat)).collect()
     }
 
-    /// Nobody buys any more, and all is mended.
+    /// Ends the sale and repairs all components.
     pub(crate) fn close(&mut self) {
         self.is_closed = true;
         self.broken.clear();
     }
 
-    /// A step of the run begins: who buys what now.
+    /// Advances the round to `now_ms` and returns the new purchases.
     pub(crate) fn step(&mut self, now_ms: u64) -> Vec<(u32, Key)> {
         self.now_ms = now_ms;
         if now_ms >= self.scenario.timing.duration_ms {
@@ -234,21 +238,21 @@ impl Round {
         if self.is_closed {
             return Vec::new();
         }
-        self.bots_buy();
+        self.place_bot_orders();
         let orders = std::mem::take(&mut self.orders);
         self.buyers.extend(orders.iter().map(|(client, _)| client));
         orders.into_iter().map(|(client, seat)| (client, Key(seat))).collect()
     }
 
-    /// A purchase has ended.
-    pub(crate) fn ended(&mut self, operation: &Operation) {
+    /// Records the outcome of a completed purchase.
+    pub(crate) fn record_outcome(&mut self, operation: &Operation) {
         let buyer = |purchase: u64| self.buyers.get((purchase as usize).checked_sub(1)?).copied();
-        let ending = Ending::of(operation, buyer);
-        self.endings.insert((operation.key().0, operation.client), ending);
+        let outcome = PurchaseOutcome::from_operation(operation, buyer);
+        self.outcomes.insert((operation.key().0, operation.client), outcome);
     }
 
-    /// A player was sent out: their name is shown nowhere any more.
-    pub(crate) fn forget(&mut self, player: u32) {
+    /// Replaces the name of a removed player with a placeholder.
+    pub(crate) fn anonymize(&mut self, player: u32) {
         if let Some(client) = self.client(player) {
             let name = format!("customer {}", client + 1);
             self.scenario.names.clients[client as usize].clone_from(&name);
@@ -260,14 +264,15 @@ impl Round {
         (self.scenario.timing.duration_ms - self.scenario.workload.start_ms) / u64::from(self.scenario.workload.keys)
     }
 
-    /// Two of three bots want a seat, each after some time.
-    fn bots_buy(&mut self) {
+    /// Places the bots' orders. Each bot requests a seat with probability 2/3, after a random delay.
+    fn place_bot_orders(&mut self) {
         let Some(seat) = self.on_sale() else { return };
         let (since_ms, seat_ms) = (self.now_ms - self.scenario.workload.start_ms, self.seat_ms());
-        let draw = |client: u64| rng::hash(self.number, &[u64::from(seat), client]);
-        let is_due = |client: u64| since_ms % seat_ms == seat_ms / 10 + rng::below(draw(client), seat_ms * 6 / 10);
-        let bots = self.customers.iter().zip(0..).filter(|(player, _)| matches!(player.hand, Hand::Bot));
-        let buying = bots.filter(|(_, client)| is_due(*client) && draw(*client) % 3 > 0).map(|(player, _)| player.id);
-        buying.collect::<Vec<u32>>().into_iter().for_each(|player| self.buys(player));
+        let sample = |client: u64| rng::hash(self.number, &[u64::from(seat), client]);
+        let is_due =
+            |client: u64| since_ms % seat_ms == seat_ms / 10 + rng::scale_below(sample(client), seat_ms * 6 / 10);
+        let bots = self.customers.iter().zip(0..).filter(|(player, _)| matches!(player.controller, Controller::Bot));
+        let buying = bots.filter(|(_, client)| is_due(*client) && sample(*client) % 3 > 0).map(|(player, _)| player.id);
+        buying.collect::<Vec<u32>>().into_iter().for_each(|player| self.buy_current_seat(player));
     }
 }

@@ -1,99 +1,101 @@
-//! All that the two servers and the run share.
+//! The state shared by the two HTTP servers and the run.
 
 use super::players::Players;
 use super::round::Round;
 use schism::rng;
-use schism::run::Run;
+use schism::run::CompletedRun;
 use serde::Serialize;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a page waits for news before it asks again.
-const NEWS: Duration = Duration::from_secs(25);
+/// The maximum duration of a long poll.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// How far a round is.
+/// The phase of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Phase {
-    /// Players join.
+pub(crate) enum RoundPhase {
+    /// Players are joining.
     Joining,
     /// Seats are on sale.
     Selling,
-    /// The rest of the run is simulated, and the servers' list is read.
+    /// The run is finishing and the final owners are being read.
     Closing,
-    /// Everybody knows whose receipt is worth nothing.
+    /// The results under dual-primary are available.
     Closed,
-    /// Raft plays the same round.
+    /// The round is being replayed under Raft.
     Replaying,
-    /// Both can be compared.
+    /// The results of both runs are available.
     Compared,
 }
 
-/// A class that plays.
-pub(crate) struct Class {
-    /// Who plays.
+/// The state of a class game.
+pub(crate) struct ClassState {
+    /// The current players.
     pub players: Players,
-    /// How far the latest round is.
-    pub phase: Phase,
-    /// That round.
+    /// The phase of the latest round.
+    pub phase: RoundPhase,
+    /// The latest round.
     pub round: Option<Round>,
-    /// Its runs: of the pair, then of Raft.
-    pub runs: Arc<Vec<Run>>,
-    /// How many rounds there were.
+    /// The finished runs of that round: dual-primary first, then Raft.
+    pub runs: Arc<Vec<CompletedRun>>,
+    /// The number of rounds started.
     pub rounds: u64,
-    /// How long one takes.
+    /// The duration of a round.
     pub length_ms: u64,
 }
 
-/// The class, and who waits for news of it.
-pub(crate) struct Shared {
-    class: Mutex<Class>,
+/// The class state behind a lock, with change notifications.
+pub(crate) struct SharedClass {
+    class: Mutex<ClassState>,
     changes: watch::Sender<()>,
 }
 
-impl Shared {
-    /// A class that nobody has joined.
-    pub(crate) fn new(length_ms: u64) -> Arc<Shared> {
+impl SharedClass {
+    /// Creates a class with no players.
+    pub(crate) fn new(length_ms: u64) -> Arc<SharedClass> {
         let players = Players::default();
-        let class = Class { players, phase: Phase::Joining, round: None, runs: Arc::default(), rounds: 0, length_ms };
-        Arc::new(Shared { class: Mutex::new(class), changes: watch::Sender::new(()) })
+        let class =
+            ClassState { players, phase: RoundPhase::Joining, round: None, runs: Arc::default(), rounds: 0, length_ms };
+        Arc::new(SharedClass { class: Mutex::new(class), changes: watch::Sender::new(()) })
     }
 
-    /// Looks at the class, or changes what no page shows.
-    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Class) -> T) -> T {
-        // One request or run that panicked does not stop the others.
-        act(&mut self.class.lock().unwrap_or_else(PoisonError::into_inner))
+    /// Calls `f` with the state, without notifying the pages.
+    pub(crate) fn with<T>(&self, f: impl FnOnce(&mut ClassState) -> T) -> T {
+        // Ignore poisoning, so that a panic in one request or run does not stop the others.
+        f(&mut self.class.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Changes the class, and tells everybody.
-    pub(crate) fn change<T>(&self, act: impl FnOnce(&mut Class) -> T) -> T {
-        let changed = self.with(act);
-        self.tell();
-        changed
+    /// Calls `f` with the state and notifies the pages.
+    pub(crate) fn update<T>(&self, f: impl FnOnce(&mut ClassState) -> T) -> T {
+        let result = self.with(f);
+        self.notify();
+        result
     }
 
-    /// Tells everybody that the class has changed.
-    pub(crate) fn tell(&self) {
+    /// Wakes all pending long polls.
+    pub(crate) fn notify(&self) {
         self.changes.send_replace(());
     }
 
-    /// What `view` shows, in JSON, as soon as that is not what the asker `knows`: with a text that names it.
-    pub(crate) async fn news(&self, knows: &str, view: impl Fn(&Class) -> String) -> String {
+    /// Waits until the hash of `view` differs from `known_version` or the poll times out, then returns the hash and the
+    /// view as JSON.
+    pub(crate) async fn long_poll(&self, known_version: &str, view: impl Fn(&ClassState) -> String) -> String {
         let mut changes = self.changes.subscribe();
-        let until = Instant::now() + NEWS;
+        let deadline = Instant::now() + LONG_POLL_TIMEOUT;
         loop {
             let view = self.with(|class| view(class));
-            let name = format!("{:x}", rng::hash_bytes(0, view.as_bytes()));
-            if name != knows || !matches!(timeout_at(until, changes.changed()).await, Ok(Ok(()))) {
-                return format!("{{\"name\":\"{name}\",\"view\":{view}}}");
+            let version = format!("{:x}", rng::hash_bytes(0, view.as_bytes()));
+            if version != known_version || !matches!(timeout_at(deadline, changes.changed()).await, Ok(Ok(()))) {
+                return format!("{{\"name\":\"{version}\",\"view\":{view}}}");
             }
         }
     }
 }
 
-/// A view in JSON.
-pub(crate) fn written(view: &impl Serialize) -> String {
-    serde_json::to_string(view).expect("a view is JSON")
+/// Serializes a view as JSON.
+pub(crate) fn to_json(view: &impl Serialize) -> String {
+    serde_json::to_string(view).expect("views serialize to JSON")
 }

@@ -1,11 +1,11 @@
-//! What the teacher projects and clicks: part of the playground's own server, which answers nobody but this machine.
+//! The teacher's page and API. They are part of the playground server, which serves only the local machine.
 
-use super::books::{Books, Ending, holders, told};
-use super::play;
-use super::players::Hand;
-use super::round::{Harm, Part, Round, Server};
-use super::state::{Class, Phase, Shared, written};
-use crate::lab::serve::{json, refused, typed};
+use super::ledger::{Ledger, PurchaseOutcome, clients_with_outcome, receipt_holders};
+use super::players::Controller;
+use super::round::{Component, FaultSeverity, Round, ServerStatus};
+use super::runner;
+use super::state::{ClassState, RoundPhase, SharedClass, to_json};
+use crate::playground::server::{error_reply, read_json_body, text_response};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -13,223 +13,228 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use qrcode::QrCode;
 use qrcode::render::svg;
-use schism::report::page::page;
-use schism::run::compare::judge;
+use schism::report::html::render_html_report;
+use schism::run::compare::compare_runs;
 use schism_viewer::Program;
-use schism_viewer::page::escaped;
+use schism_viewer::page::escape_html;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The longest request, in bytes.
-const REQUEST_BYTES: usize = 256;
-/// News are shown together if they come within this time: thirty people buy at once.
-const TOGETHER: Duration = Duration::from_millis(30);
+const MAX_REQUEST_BYTES: usize = 256;
+/// The delay used to batch updates when many players buy at the same time.
+const UPDATE_BATCH_DELAY: Duration = Duration::from_millis(30);
 
-/// What the teacher does.
+/// An action requested by the teacher's page.
 #[derive(Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
-enum Act {
-    /// Begin a round.
+enum TeacherAction {
+    /// Starts a round.
     Begin,
-    /// End it early.
+    /// Ends the round early.
     End,
-    /// Let others join, for another one.
+    /// Discards the round so that players can join the next one.
     Clear,
-    /// Cut or mend the cable.
+    /// Partitions the sites, or heals the partition.
     Cable,
-    /// Kill or start a server.
+    /// Crashes or restarts a server.
     Server { name: String },
-    /// Play the same round under Raft.
+    /// Replays the round under Raft.
     Raft,
-    /// Players of the keyboard come or go.
+    /// Adds or removes the keyboard players.
     Keyboard,
-    /// Bots come or go.
+    /// Adds or removes the bots.
     Bots,
-    /// A player of the keyboard buys what is on sale.
+    /// Buys the seat on sale for a keyboard player.
     Buy { player: u32 },
-    /// Send somebody out.
+    /// Removes a player.
     Remove { player: u32 },
 }
 
 #[derive(Serialize)]
-struct View<'a> {
-    phase: Phase,
+struct TeacherView<'a> {
+    phase: RoundPhase,
     number: u64,
     length_s: u64,
     left_s: u64,
-    /// The seat on sale, and who holds a receipt for it.
+    /// The seat on sale. `holders` lists the players with a receipt for it.
     seat: Option<&'a str>,
     holders: Vec<&'a str>,
     is_cut: bool,
-    servers: &'a [Server],
-    players: Vec<Shown<'a>>,
+    servers: &'a [ServerStatus],
+    players: Vec<PlayerView<'a>>,
     /// The seats that were sold more than once.
-    twice: Vec<Twice<'a>>,
-    /// After the round.
-    sheet: Vec<Row<'a>>,
-    harm: Harm,
-    /// Sold to others under Raft, although nothing was broken.
+    twice: Vec<DoubleBooking<'a>>,
+    /// The results, available after the round.
+    sheet: Vec<ResultRow<'a>>,
+    harm: FaultSeverity,
+    /// The seats that went to a different customer under Raft although no fault was active.
     changed_hands: Vec<&'a str>,
 }
 
 #[derive(Serialize)]
-struct Shown<'a> {
+struct PlayerView<'a> {
     id: u32,
     name: &'a str,
     side: usize,
     key: Option<char>,
     is_bot: bool,
-    /// What became of the purchase of the seat on sale.
+    /// The outcome of this player's purchase of the seat on sale.
     told: Option<&'static str>,
 }
 
 #[derive(Serialize)]
-struct Twice<'a> {
+struct DoubleBooking<'a> {
     seat: &'a str,
     names: Vec<&'a str>,
 }
 
-/// A seat, under the pair and under Raft.
+/// The results for one seat under dual-primary and under Raft.
 #[derive(Serialize)]
-struct Row<'a> {
+struct ResultRow<'a> {
     seat: &'a str,
-    runs: Vec<Cell<'a>>,
+    runs: Vec<SeatResult<'a>>,
 }
 
 #[derive(Serialize)]
-struct Cell<'a> {
-    /// Who holds a receipt.
+struct SeatResult<'a> {
+    /// The customers who hold a receipt.
     receipts: Vec<&'a str>,
-    /// Who is in the servers' list.
+    /// The owner according to the servers.
     list: Option<&'a str>,
-    /// Who was told that it is sold.
+    /// The customers who were told that the seat is sold.
     refused: Vec<&'a str>,
-    /// Who had no answer.
+    /// The customers who got no response.
     waited: Vec<&'a str>,
 }
 
-/// The teacher's paths; `address` is where the phones go.
-pub(crate) fn router(shared: Arc<Shared>, address: &str) -> Router {
-    let code = QrCode::new(address).expect("an address is short enough");
-    let drawn = code.render::<svg::Color>().min_dimensions(200, 200).build();
-    let drawn = drawn.split_once("?>").map_or(drawn.as_str(), |(_, svg)| svg).to_owned();
-    let html = include_str!("page/class.html").replace("{{address}}", &escaped(address.trim_start_matches("http://")));
-    let html = html.replace("{{qr}}", &drawn);
-    let file = |media, text: &'static str| get(move || async move { typed(media, text) });
+/// Returns the teacher's routes. `address` is the join URL for phones.
+pub(crate) fn router(shared: Arc<SharedClass>, address: &str) -> Router {
+    let code = QrCode::new(address).expect("the URL fits in a QR code");
+    let qr_svg = code.render::<svg::Color>().min_dimensions(200, 200).build();
+    let qr_svg = qr_svg.split_once("?>").map_or(qr_svg.as_str(), |(_, svg)| svg).to_owned();
+    let html =
+        include_str!("page/class.html").replace("{{address}}", &escape_html(address.trim_start_matches("http://")));
+    let html = html.replace("{{qr}}", &qr_svg);
+    let file = |media, text: &'static str| get(move || async move { text_response(media, text) });
     Router::new()
-        .route("/class", get(move || async move { typed("text/html", html) }))
+        .route("/class", get(move || async move { text_response("text/html", html) }))
         .route("/class.mjs", file("text/javascript", include_str!("page/class.mjs")))
         .route("/class.css", file("text/css", include_str!("page/class.css")))
-        .route("/class/news", get(news))
-        .route("/class/act", post(act))
+        .route("/class/news", get(poll_updates))
+        .route("/class/act", post(action))
         .route("/class/round.toml", get(recording))
         .route("/class/runs", get(runs))
         .with_state(shared)
 }
 
-async fn news(State(shared): State<Arc<Shared>>, request: Request) -> Response {
-    let knows = request.uri().query().unwrap_or_default();
-    if !knows.is_empty() {
-        sleep(TOGETHER).await;
+async fn poll_updates(State(shared): State<Arc<SharedClass>>, request: Request) -> Response {
+    let known_version = request.uri().query().unwrap_or_default();
+    if !known_version.is_empty() {
+        sleep(UPDATE_BATCH_DELAY).await;
     }
-    typed("application/json", shared.news(knows, |class| written(&view(class))).await)
+    text_response("application/json", shared.long_poll(known_version, |class| to_json(&view(class))).await)
 }
 
-async fn act(State(shared): State<Arc<Shared>>, request: Request) -> Response {
-    let text = match json(request, REQUEST_BYTES, None).await {
+async fn action(State(shared): State<Arc<SharedClass>>, request: Request) -> Response {
+    let text = match read_json_body(request, MAX_REQUEST_BYTES, None).await {
         Ok(text) => text,
-        Err((status, why)) => return refused(status, &why),
+        Err((status, reason)) => return error_reply(status, &reason),
     };
     let act = match serde_json::from_str(&text) {
         Ok(act) => act,
-        Err(error) => return refused(StatusCode::BAD_REQUEST, &format!("{error}")),
+        Err(error) => return error_reply(StatusCode::BAD_REQUEST, &format!("{error}")),
     };
-    match done(&shared, act) {
-        Ok(()) => typed("application/json", "{}"),
-        // An answer like any other, to be shown on the page.
-        Err(why) => refused(StatusCode::OK, &why),
+    match apply_action(&shared, act) {
+        Ok(()) => text_response("application/json", "{}"),
+        // This is a normal response, which the page displays.
+        Err(reason) => error_reply(StatusCode::OK, &reason),
     }
 }
 
-fn done(shared: &Arc<Shared>, act: Act) -> Result<(), String> {
+fn apply_action(shared: &Arc<SharedClass>, act: TeacherAction) -> Result<(), String> {
     let round = |act: &dyn Fn(&mut Round)| {
-        shared.change(|class| class.round.as_mut().map(act));
+        shared.update(|class| class.round.as_mut().map(act));
     };
     match act {
-        Act::Begin => return play::begin(shared),
-        Act::Raft => play::replay(shared),
-        Act::Clear => shared.change(play::clear),
-        Act::End => round(&Round::close),
-        Act::Cable => round(&|round| round.toggle(Part::Cable)),
-        Act::Server { name } => round(&|round| round.toggle(Part::Server(name.clone()))),
-        Act::Buy { player } => round(&|round| round.buys(player)),
-        Act::Keyboard => shared.change(|class| class.players.toggle_keyboard()),
-        Act::Bots => shared.change(|class| class.players.toggle_bots()),
-        Act::Remove { player } => {
-            shared.change(|class| class.players.remove(player));
-            round(&|round| round.forget(player));
+        TeacherAction::Begin => return runner::start_round(shared),
+        TeacherAction::Raft => runner::replay(shared),
+        TeacherAction::Clear => shared.update(runner::clear),
+        TeacherAction::End => round(&Round::close),
+        TeacherAction::Cable => round(&|round| round.toggle(Component::Cable)),
+        TeacherAction::Server { name } => round(&|round| round.toggle(Component::Server(name.clone()))),
+        TeacherAction::Buy { player } => round(&|round| round.buy_current_seat(player)),
+        TeacherAction::Keyboard => shared.update(|class| class.players.toggle_keyboard()),
+        TeacherAction::Bots => shared.update(|class| class.players.toggle_bots()),
+        TeacherAction::Remove { player } => {
+            shared.update(|class| class.players.remove(player));
+            round(&|round| round.anonymize(player));
         }
     }
     Ok(())
 }
 
-/// The round as a scenario file, which replays to the same digest.
-async fn recording(State(shared): State<Arc<Shared>>) -> Response {
+/// Serves the round as a recording that replays with the same digest.
+async fn recording(State(shared): State<Arc<SharedClass>>) -> Response {
     let runs = shared.with(|class| Arc::clone(&class.runs));
-    let Some(run) = runs.first() else { return refused(StatusCode::NOT_FOUND, "no round has been played") };
+    let Some(run) = runs.first() else { return error_reply(StatusCode::NOT_FOUND, "no round has been played") };
     let name = format!("attachment; filename=\"{}.toml\"", run.scenario.name);
-    ([(header::CONTENT_DISPOSITION, name)], typed("application/toml", run.recording().to_toml())).into_response()
+    ([(header::CONTENT_DISPOSITION, name)], text_response("application/toml", run.to_recording().to_toml()))
+        .into_response()
 }
 
-/// The page of the round's runs.
-async fn runs(State(shared): State<Arc<Shared>>) -> Response {
+/// Serves the HTML viewer for the round's runs.
+async fn runs(State(shared): State<Arc<SharedClass>>) -> Response {
     let runs = shared.with(|class| Arc::clone(&class.runs));
     let html = tokio::task::spawn_blocking(move || {
         let scenario = &runs.first()?.scenario;
-        let comparison = (runs.len() > 1).then(|| judge(scenario, runs.to_vec()));
-        Some(page(&runs, comparison.as_ref(), &format!("{} replay {}.toml", Program::CLASSROOM, scenario.name)))
+        let comparison = (runs.len() > 1).then(|| compare_runs(scenario, runs.to_vec()));
+        Some(render_html_report(
+            &runs,
+            comparison.as_ref(),
+            &format!("{} replay {}.toml", Program::CLASSROOM, scenario.name),
+        ))
     });
     match html.await {
-        Ok(Some(html)) => typed("text/html", html),
-        _ => refused(StatusCode::NOT_FOUND, "no round has been played"),
+        Ok(Some(html)) => text_response("text/html", html),
+        _ => error_reply(StatusCode::NOT_FOUND, "no round has been played"),
     }
 }
 
-fn view(class: &Class) -> View<'_> {
+fn view(class: &ClassState) -> TeacherView<'_> {
     let round = class.round.as_ref();
     let on_sale = round.and_then(|round| Some((round, round.on_sale()?)));
     let players = class.players.iter().map(|player| {
-        let ending = on_sale.and_then(|(round, seat)| round.endings.get(&(seat, round.client(player.id)?)));
-        Shown {
+        let outcome = on_sale.and_then(|(round, seat)| round.outcomes.get(&(seat, round.client(player.id)?)));
+        PlayerView {
             id: player.id,
             name: &player.name,
             side: player.side,
-            key: if let Hand::Key(key) = player.hand { Some(key) } else { None },
-            is_bot: matches!(player.hand, Hand::Bot),
-            told: ending.map(|ending| match ending {
-                Ending::Asking => "asking",
-                Ending::Yours => "yours",
-                Ending::Sold(_) => "sold",
-                Ending::Unknown => "unknown",
+            key: if let Controller::Key(key) = player.controller { Some(key) } else { None },
+            is_bot: matches!(player.controller, Controller::Bot),
+            told: outcome.map(|outcome| match outcome {
+                PurchaseOutcome::Pending => "asking",
+                PurchaseOutcome::Confirmed => "yours",
+                PurchaseOutcome::AlreadySold(_) => "sold",
+                PurchaseOutcome::Unknown => "unknown",
             }),
         }
     });
-    View {
+    TeacherView {
         phase: class.phase,
         number: class.rounds,
         length_s: class.length_ms / 1000,
-        left_s: round.map_or(0, Round::left_s),
-        seat: on_sale.map(|(round, seat)| round.seat(seat)),
-        holders: on_sale.map(|(round, seat)| names(round, holders(&round.endings, seat))).unwrap_or_default(),
-        is_cut: round.is_some_and(|round| round.broken.contains(&Part::Cable)),
+        left_s: round.map_or(0, Round::remaining_s),
+        seat: on_sale.map(|(round, seat)| round.seat_name(seat)),
+        holders: on_sale.map(|(round, seat)| names(round, receipt_holders(&round.outcomes, seat))).unwrap_or_default(),
+        is_cut: round.is_some_and(|round| round.broken.contains(&Component::Cable)),
         servers: round.map_or(&[], |round| &round.servers),
         players: players.collect(),
-        twice: round.map(twice).unwrap_or_default(),
-        sheet: round.filter(|round| !round.books.is_empty()).map(sheet).unwrap_or_default(),
-        harm: round.map_or(Harm::None, |round| round.harm),
-        changed_hands: round.map(Round::changed_hands).unwrap_or_default(),
+        twice: round.map(double_bookings).unwrap_or_default(),
+        sheet: round.filter(|round| !round.ledgers.is_empty()).map(result_rows).unwrap_or_default(),
+        harm: round.map_or(FaultSeverity::None, |round| round.max_severity),
+        changed_hands: round.map(Round::seats_with_different_owner).unwrap_or_default(),
     }
 }
 
@@ -241,29 +246,32 @@ fn seats(round: &Round) -> impl Iterator<Item = u32> {
     0..round.scenario.workload.keys
 }
 
-fn twice(round: &Round) -> Vec<Twice<'_>> {
-    let sold =
-        seats(round).map(|seat| Twice { seat: round.seat(seat), names: names(round, holders(&round.endings, seat)) });
+fn double_bookings(round: &Round) -> Vec<DoubleBooking<'_>> {
+    let sold = seats(round).map(|seat| DoubleBooking {
+        seat: round.seat_name(seat),
+        names: names(round, receipt_holders(&round.outcomes, seat)),
+    });
     sold.filter(|sold| sold.names.len() > 1).collect()
 }
 
-fn sheet(round: &Round) -> Vec<Row<'_>> {
-    let is_wanted = |seat: &u32| round.endings.range((*seat, 0)..=(*seat, u32::MAX)).next().is_some();
+fn result_rows(round: &Round) -> Vec<ResultRow<'_>> {
+    let was_requested = |seat: &u32| round.outcomes.range((*seat, 0)..=(*seat, u32::MAX)).next().is_some();
     seats(round)
-        .filter(is_wanted)
-        .map(|seat| Row {
-            seat: round.seat(seat),
-            runs: round.books.iter().map(|books| cell(round, books, seat)).collect(),
+        .filter(was_requested)
+        .map(|seat| ResultRow {
+            seat: round.seat_name(seat),
+            runs: round.ledgers.iter().map(|ledger| seat_result(round, ledger, seat)).collect(),
         })
         .collect()
 }
 
-fn cell<'a>(round: &'a Round, books: &Books, seat: u32) -> Cell<'a> {
-    let told = |what: fn(Ending) -> bool| names(round, told(&books.endings, seat, what));
-    Cell {
-        receipts: told(|ending| ending == Ending::Yours),
-        list: books.list[seat as usize].map(|client| round.customers[client as usize].name.as_str()),
-        refused: told(|ending| matches!(ending, Ending::Sold(_))),
-        waited: told(|ending| ending == Ending::Unknown),
+fn seat_result<'a>(round: &'a Round, ledger: &Ledger, seat: u32) -> SeatResult<'a> {
+    let names_with =
+        |predicate: fn(PurchaseOutcome) -> bool| names(round, clients_with_outcome(&ledger.outcomes, seat, predicate));
+    SeatResult {
+        receipts: names_with(|outcome| outcome == PurchaseOutcome::Confirmed),
+        list: ledger.owners[seat as usize].map(|client| round.customers[client as usize].name.as_str()),
+        refused: names_with(|outcome| matches!(outcome, PurchaseOutcome::AlreadySold(_))),
+        waited: names_with(|outcome| outcome == PurchaseOutcome::Unknown),
     }
 }

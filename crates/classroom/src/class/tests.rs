@@ -1,7 +1,7 @@
-//! What a phone in the pocket of a clever student cannot do.
+//! Tests that a malicious phone cannot exceed its permissions.
 
-use super::round::{Harm, Part, Round};
-use super::state::Shared;
+use super::round::{Component, FaultSeverity, Round};
+use super::state::SharedClass;
 use super::{phones, teacher};
 use axum::Router;
 use axum::body::{Body, to_bytes};
@@ -11,21 +11,20 @@ use tower::ServiceExt;
 
 const CODE: &str = "abcde";
 
-/// A request, and how it was answered.
-struct Asked<'a> {
+struct TestRequest<'a> {
     path: &'a str,
     cookie: &'a str,
-    /// It is sent as JSON; nothing is sent if it is empty.
+    /// The JSON body. If it is empty, a GET request is sent.
     body: &'a str,
 }
 
-struct Answered {
+struct TestResponse {
     status: u16,
     body: String,
     cookie: String,
 }
 
-fn ask(router: &Router, Asked { path, cookie, body }: Asked<'_>) -> Answered {
+fn send(router: &Router, TestRequest { path, cookie, body }: TestRequest<'_>) -> TestResponse {
     let request = Request::builder().uri(path).header(header::COOKIE, cookie);
     let request = match body.is_empty() {
         true => request.body(Body::empty()),
@@ -41,38 +40,38 @@ fn ask(router: &Router, Asked { path, cookie, body }: Asked<'_>) -> Answered {
         let cookie = response.headers().get(header::SET_COOKIE).map_or("", |cookie| cookie.to_str().unwrap());
         let (status, cookie) = (response.status().as_u16(), cookie.split(';').next().unwrap().to_owned());
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
-        Answered { status, body: String::from_utf8(body.into()).unwrap(), cookie }
+        TestResponse { status, body: String::from_utf8(body.into()).unwrap(), cookie }
     })
 }
 
-fn class() -> (Arc<Shared>, Router) {
-    let shared = Shared::new(6000);
+fn class() -> (Arc<SharedClass>, Router) {
+    let shared = SharedClass::new(6000);
     (shared.clone(), phones::router(shared, CODE))
 }
 
 fn join(router: &Router, name: &str) -> String {
     let body = format!("{{\"name\":\"{name}\"}}");
-    ask(router, Asked { path: "/abcde/join", cookie: "", body: &body }).cookie
+    send(router, TestRequest { path: "/abcde/join", cookie: "", body: &body }).cookie
 }
 
 #[test]
-fn without_the_code_and_beside_the_game_there_is_nothing() {
+fn phones_can_reach_only_game_routes_under_join_code() {
     let (shared, phones) = class();
     let teacher = teacher::router(shared, "http://192.168.0.1:7879/abcde");
-    let status = |router: &Router, path: &str| ask(router, Asked { path, cookie: "", body: "" });
+    let status = |router: &Router, path: &str| send(router, TestRequest { path, cookie: "", body: "" });
     for path in ["/class", "/class/news", "/class/round.toml", "/class/runs"] {
-        assert_ne!(status(&teacher, path).body, "", "{path}: the teacher has it");
+        assert_ne!(status(&teacher, path).body, "", "{path}: the teacher's router must serve it");
         assert_eq!(status(&phones, path).status, 404, "{path}");
     }
     for path in ["/", "/ask", "/edcba", "/news", "/edcba/news", "/abcde/class", "/abcde/../class"] {
-        let answered = status(&phones, path);
-        assert_eq!((answered.status, answered.body.as_str()), (404, ""), "{path}");
+        let response = status(&phones, path);
+        assert_eq!((response.status, response.body.as_str()), (404, ""), "{path}");
     }
     assert!(status(&phones, "/abcde").body.contains("Your first name"));
 }
 
 #[test]
-fn a_phone_acts_for_itself_alone() {
+fn phone_cannot_act_for_another_player() {
     let (shared, phones) = class();
     let [ana, ben] = ["Ana", "Ben"].map(|name| join(&phones, name));
     assert_ne!(ana, ben);
@@ -81,12 +80,12 @@ fn a_phone_acts_for_itself_alone() {
         round.step(1500);
         class.round = Some(round);
     });
-    let buy = |cookie: &str, body: &str| ask(&phones, Asked { path: "/abcde/buy", cookie, body }).status;
+    let buy = |cookie: &str, body: &str| send(&phones, TestRequest { path: "/abcde/buy", cookie, body }).status;
     let buyers = || {
         shared.with(|class| {
             let round = class.round.as_ref().unwrap();
             let name = |(_, client): &(u32, u32)| round.customers[*client as usize].name.clone();
-            round.endings.keys().map(name).collect::<Vec<_>>()
+            round.outcomes.keys().map(name).collect::<Vec<_>>()
         })
     };
     assert_eq!(buy("", r#"{"seat":"14A"}"#), 403);
@@ -96,43 +95,47 @@ fn a_phone_acts_for_itself_alone() {
     assert_eq!(buyers(), Vec::<String>::new());
     assert_eq!(buy(&ben, r#"{"seat":"14A"}"#), 200);
     assert_eq!(buyers(), ["Ben"]);
-    // A phone that returns is who it was; one that the teacher sent out is nobody.
-    let news = |cookie: &str| ask(&phones, Asked { path: "/abcde/news", cookie, body: "" }).body;
-    assert!(news(&ben).contains(r#""name":"Ben""#) && news(&ben).contains(r#""how":"asking""#));
+    // A returning phone keeps its identity. A removed one loses it.
+    let poll = |cookie: &str| send(&phones, TestRequest { path: "/abcde/news", cookie, body: "" }).body;
+    assert!(poll(&ben).contains(r#""name":"Ben""#) && poll(&ben).contains(r#""how":"asking""#));
     assert_eq!(join(&phones, "Eve").len(), ana.len());
     let id = shared.with(|class| class.players.iter().find(|player| player.name == "Ben").unwrap().id);
     shared.with(|class| class.players.remove(id));
-    assert!(news(&ben).ends_with(r#""view":null}"#));
+    assert!(poll(&ben).ends_with(r#""view":null}"#));
 }
 
-/// What is said under a round depends on the worst that was broken, also if it was mended.
+/// The explanation shown after a round depends on the worst fault, even if it was repaired.
 #[test]
-fn a_round_knows_the_worst_that_was_broken() {
+fn round_tracks_highest_fault_severity() {
     let (shared, _) = class();
-    shared.change(|class| class.players.toggle_bots());
-    let harm = |parts: &[&str]| {
+    shared.update(|class| class.players.toggle_bots());
+    let severity = |components: &[&str]| {
         let mut round = shared.with(|class| Round::new(&class.players, 1, 6000).unwrap());
-        for part in parts {
-            round.toggle(if part.is_empty() { Part::Cable } else { Part::Server((*part).to_owned()) });
+        for component in components {
+            round.toggle(if component.is_empty() {
+                Component::Cable
+            } else {
+                Component::Server((*component).to_owned())
+            });
         }
-        round.harm
+        round.max_severity
     };
-    assert_eq!(harm(&[]), Harm::None);
-    assert_eq!(harm(&["n1", "n2"]), Harm::Killed);
-    assert_eq!(harm(&["", "", "n1"]), Harm::Cut);
-    assert_eq!(harm(&["n1", "n2", "n3", "n3"]), Harm::NoMajority);
-    assert_eq!(harm(&["", "n1"]), Harm::NoMajority, "two on each side");
+    assert_eq!(severity(&[]), FaultSeverity::None);
+    assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Killed);
+    assert_eq!(severity(&["", "", "n1"]), FaultSeverity::Cut);
+    assert_eq!(severity(&["n1", "n2", "n3", "n3"]), FaultSeverity::NoMajority);
+    assert_eq!(severity(&["", "n1"]), FaultSeverity::NoMajority, "two on each side");
 }
 
 #[test]
-fn a_phone_that_says_too_much_or_asks_too_often_is_refused() {
+fn oversized_and_excessive_requests_are_rejected() {
     let (_, phones) = class();
     let ana = join(&phones, "Ana");
     let long = format!("{{\"name\":\"{}\"}}", "a".repeat(300));
-    assert_eq!(ask(&phones, Asked { path: "/abcde/join", cookie: "", body: &long }).status, 413);
-    let statuses = (0..50).map(|_| ask(&phones, Asked { path: "/abcde/news", cookie: &ana, body: "" }).status);
-    let refused = statuses.filter(|status| *status == 429).count();
-    assert!(refused > 20, "{refused}");
+    assert_eq!(send(&phones, TestRequest { path: "/abcde/join", cookie: "", body: &long }).status, 413);
+    let statuses = (0..50).map(|_| send(&phones, TestRequest { path: "/abcde/news", cookie: &ana, body: "" }).status);
+    let rejected = statuses.filter(|status| *status == 429).count();
+    assert!(rejected > 20, "{rejected}");
     let ben = join(&phones, "Ben");
-    assert_eq!(ask(&phones, Asked { path: "/abcde/news", cookie: &ben, body: "" }).status, 200);
+    assert_eq!(send(&phones, TestRequest { path: "/abcde/news", cookie: &ben, body: "" }).status, 200);
 }

@@ -1,78 +1,87 @@
-//! `cargo classroom lesson` with a case: a question to be solved from evidence that has a price.
+//! `cargo classroom lesson` for a case study, in which each piece of evidence costs time.
 
-use super::wording::{prompt, show, usage, working};
-use crate::report::case::{CaseView, Steps};
-use crate::report::text::introduction;
-use crate::stories::case::Case;
-use crate::stories::model::Complaint;
-use crate::stories::question::chosen;
-use schism_cli::{Exit, Failure, Terminal};
+use super::console::{print_text, prompt, usage_error, with_progress};
+use crate::lessons::case::CaseStudy;
+use crate::lessons::model::ValidationError;
+use crate::lessons::question::parse_choice;
+use crate::report::case::{CaseSteps, CaseView};
+use crate::report::text::format_introduction;
+use schism_cli::{CliError, CommandStatus, Terminal};
 use std::io::IsTerminal;
 
-/// Tells the case, answers what is asked for, and judges.
-pub(crate) fn solve(case: Case, seed: u64, steps: &Steps, terminal: &mut Terminal) -> Result<Exit, Failure> {
-    let case = &case.told(seed);
-    let (mut cause, mut cure) = steps.check(case).map_err(usage)?;
+/// Presents a case, shows the requested evidence, and checks the chosen cause and fix.
+pub(crate) fn solve(
+    case: CaseStudy,
+    seed: u64,
+    steps: &CaseSteps,
+    terminal: &mut Terminal,
+) -> Result<CommandStatus, CliError> {
+    let case = &case.shuffled(seed);
+    let (mut cause, mut fix) = steps.validate(case).map_err(usage_error)?;
     if !terminal.json {
-        show(terminal, &introduction(&case.name, &case.title, std::slice::from_ref(&case.situation), terminal.style))?;
+        print_text(
+            terminal,
+            &format_introduction(&case.name, &case.title, std::slice::from_ref(&case.background), terminal.style),
+        )?;
     }
-    let mut view = working(terminal, 1, |_| CaseView::open(case, seed))?;
-    view.ask(&steps.asked).map_err(usage)?;
+    let mut view = with_progress(terminal, 1, |_| CaseView::new(case, seed))?;
+    view.reveal_findings(&steps.asked).map_err(usage_error)?;
     print(&view, terminal)?;
-    let is_interactive = *steps == Steps::default() && !terminal.json && std::io::stdin().is_terminal();
+    let is_interactive = *steps == CaseSteps::default() && !terminal.json && std::io::stdin().is_terminal();
     if is_interactive {
-        inquire(case, &mut view, terminal)?;
-        cause = Some(prompt(terminal, "The cause: ", |text| chosen(text, case.causes.len()))?);
+        prompt_for_evidence(case, &mut view, terminal)?;
+        cause = Some(prompt(terminal, "Cause: ", |text| parse_choice(text, case.causes.len()))?);
     }
     if let Some(cause) = cause {
-        view.name_cause(cause);
+        view.choose_cause(cause);
         print(&view, terminal)?;
     }
     if is_interactive {
-        cure = Some(prompt(terminal, "The cure: ", |text| chosen(text, case.cure.choices.len()))?);
+        fix = Some(prompt(terminal, "Fix: ", |text| parse_choice(text, case.fix.choices.len()))?);
     }
-    if let Some(cure) = cure {
-        working(terminal, 1, |_| view.try_cure(cure))?;
+    if let Some(fix) = fix {
+        with_progress(terminal, 1, |_| view.choose_fix(fix))?;
         print(&view, terminal)?;
     } else if !terminal.json {
         let (hint, next) = next_step(steps.clone());
-        terminal.line(&format!("\n{hint} with: {}", next.command(&case.name, seed)))?;
+        terminal.line(&format!("\n{hint} with:\n  {}", next.to_command(&case.name, seed)))?;
     }
-    Ok(Exit::Expected)
+    Ok(CommandStatus::Expected)
 }
 
-fn print(view: &CaseView<'_>, terminal: &mut Terminal) -> Result<(), Failure> {
-    if terminal.json { terminal.line(&view.json()) } else { show(terminal, &view.text(terminal.style)) }
+fn print(view: &CaseView<'_>, terminal: &mut Terminal) -> Result<(), CliError> {
+    if terminal.json { terminal.line(&view.to_json()) } else { print_text(terminal, &view.to_text(terminal.style)) }
 }
 
-/// The name of the next step, and an example of it.
-fn next_step(steps: Steps) -> (&'static str, Steps) {
+/// Returns a label for the next step and example arguments for it.
+fn next_step(steps: CaseSteps) -> (&'static str, CaseSteps) {
     match (&steps.cause, steps.asked.is_empty()) {
-        (Some(_), _) => ("Decide", Steps { cure: Some("a".into()), ..steps }),
-        (None, true) => ("Ask", Steps { asked: vec![1, 2], ..steps }),
-        (None, false) => ("Name the cause", Steps { cause: Some("a".into()), ..steps }),
+        (Some(_), _) => ("Choose a fix", CaseSteps { fix: Some("a".into()), ..steps }),
+        (None, true) => ("Request evidence", CaseSteps { asked: vec![1, 2], ..steps }),
+        (None, false) => ("Choose a cause", CaseSteps { cause: Some("a".into()), ..steps }),
     }
 }
 
-/// Lets the user ask for evidence, until an empty line.
-fn inquire(case: &Case, view: &mut CaseView<'_>, terminal: &mut Terminal) -> Result<(), Failure> {
-    let mut asked: Vec<usize> = Vec::new();
+/// Prompts for evidence requests until the user enters an empty line.
+fn prompt_for_evidence(case: &CaseStudy, view: &mut CaseView<'_>, terminal: &mut Terminal) -> Result<(), CliError> {
+    let mut requested: Vec<usize> = Vec::new();
     terminal.line("")?;
     loop {
-        let text = format!("{} minutes left. Ask for (a number; nothing to decide): ", case.minutes - view.used);
+        let text = format!("{} minutes left. Evidence number (empty to choose a cause): ", case.minutes - view.used);
         let number = prompt(terminal, &text, |text| {
             if text.is_empty() {
-                return case.may_name_a_cause(&asked).map(|()| None);
+                return case.require_evidence(&requested).map(|()| None);
             }
-            let number = text
-                .parse()
-                .map_err(|_| Complaint::new(format!("`{text}` is not a number"), "type one from the list"))?;
-            let further: Vec<usize> = asked.iter().copied().filter(|other| *other != number).chain([number]).collect();
-            view.ask(&further)?;
-            asked = further;
+            let number = text.parse().map_err(|_| {
+                ValidationError::new(format!("`{text}` is not a number"), "enter a number from the list")
+            })?;
+            let updated: Vec<usize> =
+                requested.iter().copied().filter(|other| *other != number).chain([number]).collect();
+            view.reveal_findings(&updated)?;
+            requested = updated;
             Ok(Some(number))
         })?;
         let Some(number) = number else { return Ok(()) };
-        show(terminal, &view.finding(number))?;
+        print_text(terminal, &view.format_finding(number))?;
     }
 }

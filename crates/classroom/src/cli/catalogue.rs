@@ -1,44 +1,52 @@
-//! The lessons and the cases, one a line.
+//! `cargo classroom lesson list`: lists the lessons and case studies.
 
-use crate::stories::{self, StoryFile, case};
-use schism::report::json::line;
-use schism_cli::{Exit, Failure, Terminal};
+use crate::lessons::{self, LessonFile, case};
+use schism::report::json_lines::to_json_line;
+use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
-use schism_viewer::style::hang;
+use schism_viewer::style::wrap_with_prefix;
 use serde_json::json;
 
-/// Shows the lessons, then the cases.
-pub(crate) fn list(terminal: &mut Terminal) -> Result<Exit, Failure> {
-    let (lessons, cases) = (stories::catalogue(), case::cases());
+/// Prints the lessons, followed by the case studies.
+pub(crate) fn list(terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+    let (lessons, cases) = (lessons::builtin_lessons(), case::all_cases());
     if terminal.json {
-        for StoryFile { name, title, lesson, model, .. } in &lessons {
+        for LessonFile { name, title, lesson, model, .. } in &lessons {
             let variants = model.variant_names();
-            terminal.line(&line(
+            terminal.line(&to_json_line(
                 "lesson",
                 json!({"name": name, "title": title, "version": lesson.version, "variants": variants}),
             ))?;
         }
         for case in &cases {
-            terminal.line(&line("case", json!({"name": case.name, "title": case.title, "minutes": case.minutes})))?;
+            terminal.line(&to_json_line(
+                "case",
+                json!({"name": case.name, "title": case.title, "minutes": case.minutes}),
+            ))?;
         }
-        terminal.line(&line("lessons", json!({"lessons": lessons.len(), "cases": cases.len()})))?;
-        return Ok(Exit::Expected);
+        terminal.line(&to_json_line("lessons", json!({"lessons": lessons.len(), "cases": cases.len()})))?;
+        return Ok(CommandStatus::Expected);
     }
-    table(lessons.iter().map(|story| (&*story.name, &*story.title)), terminal)?;
-    terminal.line("\nCases, to be solved from evidence:")?;
-    table(cases.iter().map(|case| (&*case.name, &*case.title)), terminal)?;
-    terminal.line(&format!(
-        "\n{} lesson NAME tells a lesson or a case and asks;\n\
-         with --reveal, a lesson shows what happens at once.",
-        Program::CLASSROOM
-    ))?;
-    Ok(Exit::Expected)
+    print_table(lessons.iter().map(|lesson_file| (&*lesson_file.name, &*lesson_file.title)), terminal)?;
+    terminal.line("\nCase studies:")?;
+    print_table(cases.iter().map(|case| (&*case.name, &*case.title)), terminal)?;
+    let program = Program::CLASSROOM;
+    terminal.line(&format!("\nTo start a lesson or case study:\n  {program} lesson NAME"))?;
+    terminal.line(&format!("To show a lesson's results without answering:\n  {program} lesson NAME --reveal"))?;
+    Ok(CommandStatus::Expected)
 }
 
-fn table<'a>(rows: impl Iterator<Item = (&'a str, &'a str)> + Clone, terminal: &mut Terminal) -> Result<(), Failure> {
+fn print_table<'a>(
+    rows: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+    terminal: &mut Terminal,
+) -> Result<(), CliError> {
     let width = rows.clone().map(|(name, _)| name.len()).max().unwrap_or(0) + 2;
     for (name, title) in rows {
-        terminal.line(&terminal.style.plain_text(&hang(&format!("{name:width$}"), title, width)))?;
+        terminal.line(&terminal.style.replace_unsupported_chars(&wrap_with_prefix(
+            &format!("{name:width$}"),
+            title,
+            width,
+        )))?;
     }
     Ok(())
 }

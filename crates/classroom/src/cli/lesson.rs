@@ -1,30 +1,30 @@
-//! `cargo classroom lesson`: a story for a class, with a question before the answer; or a case.
+//! `cargo classroom lesson`: runs a lesson, which asks for a prediction before it shows the result, or a case study.
 
-use super::answer::hand_in;
 use super::case::solve;
 use super::catalogue;
-use super::grades::Grade;
-use super::wording::{prompt, show, usage, working};
-use crate::report::answer::{HandedIn, file_name, student};
-use crate::report::case::Steps;
-use crate::report::lesson::{Prompt, Review};
+use super::console::{print_text, prompt, usage_error, with_progress};
+use super::grades::GradeArgs;
+use super::submission::write_submission;
+use crate::lessons::lesson_file::is_lesson_file;
+use crate::lessons::lesson_text::student_seed;
+use crate::lessons::question::Question;
+use crate::lessons::{self, LessonFile, LessonVariant, VariantComparison, case};
+use crate::report::case::CaseSteps;
+use crate::report::lesson::{LessonPrompt, LessonReview};
 use crate::report::page;
-use crate::report::text::{basis, claims, introduction, paragraphs};
-use crate::stories::file::is_story;
-use crate::stories::lesson::seed_of;
-use crate::stories::question::Question;
-use crate::stories::{self, Comparison, StoryFile, Variant, case};
+use crate::report::submission::{Submission, file_name, parse_student_id};
+use crate::report::text::{format_assumptions, format_claims, format_introduction, paragraphs};
 use clap::{Args, Subcommand};
-use schism::report::json::line;
-use schism::report::page::page as run_page;
-use schism::run::{self, Options, System};
-use schism::scenario::suggest::allowed;
-use schism::scenario::{self, bounds};
-use schism_cli::recordings::{portable, write_page};
-use schism_cli::unwritten::Unwritten;
-use schism_cli::{Exit, Failure, OneSeed, Terminal};
+use schism::report::html::render_html_report as run_page;
+use schism::report::json_lines::to_json_line;
+use schism::run::{self, RunOptions, System};
+use schism::scenario::suggest::allowed_names_help;
+use schism::scenario::{self, limits};
+use schism_cli::recordings::{portable_scenario_arg, write_html_report};
+use schism_cli::write_errors::WriteErrors;
+use schism_cli::{CliError, CommandStatus, SeedArg, Terminal};
 use schism_viewer::Program;
-use schism_viewer::style::{Tone, WIDTH, hang, wrap};
+use schism_viewer::style::{Highlight, LINE_WIDTH, wrap};
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -32,43 +32,43 @@ use std::path::{Path, PathBuf};
 /// Arguments of `lesson`.
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-pub struct Lesson {
+pub struct LessonArgs {
     #[command(subcommand)]
-    also: Option<Also>,
-    /// The name of a lesson or a case (`list` shows them), or the path of a story's file.
+    command: Option<LessonSubcommand>,
+    /// Name of a lesson or case study (see `list`), or path to a lesson file.
     #[arg(required = true)]
     name: Option<String>,
     #[command(flatten)]
-    seed: OneSeed,
-    #[command(flatten, next_help_heading = "Options of a lesson")]
-    prediction: Prediction,
-    #[command(flatten, next_help_heading = "Options of a case")]
-    steps: Steps,
+    seed: SeedArg,
+    #[command(flatten, next_help_heading = "Lesson options")]
+    prediction: PredictionArgs,
+    #[command(flatten, next_help_heading = "Case study options")]
+    steps: CaseSteps,
 }
 
-/// What is predicted, and by whom.
+/// Options for answering a lesson.
 #[derive(Args)]
-struct Prediction {
-    /// Derive the seed from this ID, and write the answer to ID-NAME.json.
-    #[arg(long, value_name = "ID", value_parser = student)]
+struct PredictionArgs {
+    /// Derive the seed from ID and write the submission to ID-NAME.json.
+    #[arg(long, value_name = "ID", value_parser = parse_student_id)]
     student: Option<String>,
-    /// The folder for the answer's file.
-    #[arg(long, value_name = "FOLDER", default_value = ".", requires = "student")]
+    /// Directory for the submission file.
+    #[arg(long, value_name = "DIR", default_value = ".", requires = "student")]
     out: PathBuf,
-    /// Answer to all questions, separated by commas: numbers and letters.
+    /// Comma-separated answers to all questions (numbers and letters).
     #[arg(long)]
     answer: Option<String>,
-    /// Show what happens without an answer.
+    /// Show the results without answering.
     #[arg(long, conflicts_with_all = ["answer", "student"])]
     reveal: bool,
-    /// Write what happens as a page to look into, too: one HTML file that needs no server.
+    /// Also write the results to FILE as a standalone HTML page.
     #[arg(long, value_name = "FILE", requires = "reveal")]
     html: Option<PathBuf>,
 }
 
-impl Prediction {
-    /// An option that was given.
-    fn given(&self) -> Option<&'static str> {
+impl PredictionArgs {
+    /// Returns the first lesson option that was given, if any.
+    fn first_option(&self) -> Option<&'static str> {
         let given =
             [("--student", self.student.is_some()), ("--answer", self.answer.is_some()), ("--reveal", self.reveal)];
         given.into_iter().find_map(|(option, is_given)| is_given.then_some(option))
@@ -76,101 +76,120 @@ impl Prediction {
 }
 
 #[derive(Subcommand)]
-enum Also {
-    /// Show the lessons and the cases.
+enum LessonSubcommand {
+    /// List the lessons and case studies.
+    #[command(after_help = "Example:\n  cargo classroom lesson list")]
     List,
-    /// Run the answers in a folder again, and score them.
-    Grade(Grade),
+    /// Verify and score the submissions in a directory.
+    #[command(after_help = "Example:\n  cargo classroom lesson grade submissions --csv")]
+    Grade(GradeArgs),
 }
 
-impl Lesson {
-    /// Tells, asks, and shows what happened.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        match &self.also {
-            Some(Also::List) => return catalogue::list(terminal),
-            Some(Also::Grade(grade)) => return grade.run(terminal),
+impl LessonArgs {
+    /// Runs the subcommand, lesson or case study.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        match &self.command {
+            Some(LessonSubcommand::List) => return catalogue::list(terminal),
+            Some(LessonSubcommand::Grade(grade)) => return grade.run(terminal),
             None => {}
         }
-        // The parser demands a name where there is no subcommand.
+        // clap requires a name if there is no subcommand.
         let name = self.name.as_deref().unwrap_or_default();
-        let of_the_other = |what: &str, option: &str, own: &str| {
-            Failure::Usage(format!("`{name}` is a {what} and has no {option}; {own}"))
+        let wrong_option = |kind: &str, option: &str, help: &str| {
+            CliError::Usage(format!("`{name}` is a {kind} and does not accept {option}; {help}"))
         };
         let step =
             if self.steps.asked.is_empty() { self.steps.cause.as_ref().map(|_| "--cause") } else { Some("--ask") };
-        match (case::case(name), self.prediction.given(), step) {
-            (Some(_), Some(option), _) => {
-                Err(of_the_other("case", option, "it is solved with --ask, --cause and --cure"))
-            }
+        match (case::find_case(name), self.prediction.first_option(), step) {
+            (Some(_), Some(option), _) => Err(wrong_option("case", option, "use --ask, --cause and --fix")),
             (Some(case), None, _) => solve(case, self.seed.seed, &self.steps, terminal),
             (None, _, Some(option)) => {
-                let story = story(name)?;
-                Err(of_the_other("lesson", option, &format!("answer with --answer {}", story.lesson.example())))
+                let lesson_file = lesson_file(name)?;
+                Err(wrong_option(
+                    "lesson",
+                    option,
+                    &format!("answer with --answer {}", lesson_file.lesson.example_answers()),
+                ))
             }
-            (None, ..) => self.teach(name, &story(name)?, terminal),
+            (None, ..) => self.teach(name, &lesson_file(name)?, terminal),
         }
     }
 
-    fn teach(&self, name: &str, story: &StoryFile, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let Prediction { student, answer, reveal, html, .. } = &self.prediction;
-        let seed = student.as_deref().map_or(self.seed.seed, |student| seed_of(student, &story.name));
-        let mut story = story.told(seed);
-        let file = self.file(name, &story)?;
-        // Bad answers are refused before any output, unless the runs decide which questions are asked.
-        if let Some(answer) = answer.as_ref().filter(|_| !story.lesson.is_unmarked()) {
-            story.lesson.read(answer).map_err(usage)?;
+    fn teach(&self, name: &str, lesson_file: &LessonFile, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let PredictionArgs { student, answer, reveal, html, .. } = &self.prediction;
+        let seed = student.as_deref().map_or(self.seed.seed, |student| student_seed(student, &lesson_file.name));
+        let mut lesson_file = lesson_file.with_shuffled_choices(seed);
+        let file = self.submission_path(name, &lesson_file)?;
+        // Reject invalid answers before any output, unless the questions depend on the runs.
+        if let Some(answer) = answer.as_ref().filter(|_| !lesson_file.lesson.needs_answer_key()) {
+            lesson_file.lesson.parse_answers(answer).map_err(usage_error)?;
         }
-        introduce(&mut story, seed, terminal)?;
-        let story = &story;
-        let answer = answer.as_deref().map(|text| story.lesson.read(text)).transpose().map_err(usage)?;
+        introduce(&mut lesson_file, seed, terminal)?;
+        let lesson_file = &lesson_file;
+        let answer =
+            answer.as_deref().map(|text| lesson_file.lesson.parse_answers(text)).transpose().map_err(usage_error)?;
         let needs_all = answer.is_some() || *reveal;
-        let all = story.model.variants();
-        let shown: Vec<_> = all.iter().filter(|variant| needs_all || variant.name == story.lesson.evidence).collect();
-        let run = |variants: Vec<&'static Variant>, terminal: &Terminal| {
+        let all = lesson_file.model.variants();
+        let selected: Vec<_> =
+            all.iter().filter(|variant| needs_all || variant.name == lesson_file.lesson.evidence).collect();
+        let run = |variants: Vec<&'static LessonVariant>, terminal: &Terminal| {
             let steps = variants.len();
-            working(terminal, steps, |done| stories::compare_telling(&*story.model, variants, seed, done))
+            with_progress(terminal, steps, |done| {
+                lessons::compare_with_progress(&*lesson_file.model, variants, seed, done)
+            })
         };
-        let compared = run(shown, terminal)?;
-        question(story, &compared, terminal)?;
+        let comparison = run(selected, terminal)?;
+        print_questions(lesson_file, &comparison, terminal)?;
         let answer = match answer {
-            None if !reveal && !terminal.json && std::io::stdin().is_terminal() => Some(ask(story, terminal)?),
+            None if !reveal && !terminal.json && std::io::stdin().is_terminal() => {
+                Some(prompt_for_answers(lesson_file, terminal)?)
+            }
             answer => answer,
         };
         if answer.is_none() && !reveal {
             if !terminal.json {
-                let who = student.as_ref().map_or(format!("--seed {seed}"), |student| format!("--student {student}"));
-                let (name, example) = (portable(name), story.lesson.example());
-                terminal
-                    .line(&format!("\nAnswer with: {} lesson {name} {who} --answer {example}", Program::CLASSROOM))?;
+                let seed_option =
+                    student.as_ref().map_or(format!("--seed {seed}"), |student| format!("--student {student}"));
+                let (name, example) = (portable_scenario_arg(name), lesson_file.lesson.example_answers());
+                terminal.line(&format!(
+                    "\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}",
+                    Program::CLASSROOM
+                ))?;
             }
-            return Ok(Exit::Expected);
+            return Ok(CommandStatus::Expected);
         }
-        let compared = if needs_all { compared } else { run(all.iter().collect(), terminal)? };
+        let comparison = if needs_all { comparison } else { run(all.iter().collect(), terminal)? };
         if let (Some(path), Some(student), Some(answer)) = (&file, student, &answer) {
-            hand_in(&HandedIn::new(story, student, seed, answer.clone(), compared.digest()), path)?;
+            write_submission(&Submission::new(lesson_file, student, seed, answer.clone(), comparison.digest()), path)?;
         }
-        let again = format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable(name));
-        self.reveal(story, &compared, answer.as_deref(), (file.as_deref(), &again), terminal)?;
-        let mut unwritten = Unwritten::default();
+        let reveal_command =
+            format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable_scenario_arg(name));
+        self.reveal(lesson_file, &comparison, answer.as_deref(), (file.as_deref(), &reveal_command), terminal)?;
+        let mut unwritten = WriteErrors::default();
         if let Some(path) = html {
-            let page = page_of(name, story, &compared)?;
-            unwritten.attempt(write_page(&page, path, terminal), "name another file with --html")?;
+            let page = render_html(name, lesson_file, &comparison)?;
+            unwritten.warn_on_error(write_html_report(&page, path, terminal), "choose another path with --html")?;
         }
-        Ok(unwritten.exit(if compared.holds() { Exit::Expected } else { Exit::Violation }))
+        Ok(unwritten.status(if comparison.all_claims_hold() {
+            CommandStatus::Expected
+        } else {
+            CommandStatus::Violation
+        }))
     }
 
-    /// Where the answer goes; there must be none yet, since the first one counts.
-    fn file(&self, name: &str, story: &StoryFile) -> Result<Option<PathBuf>, Failure> {
+    /// Returns the path of the submission file, if `--student` was given. Fails if the file exists, because only the
+    /// first submission counts.
+    fn submission_path(&self, name: &str, lesson_file: &LessonFile) -> Result<Option<PathBuf>, CliError> {
         let Some(student) = &self.prediction.student else { return Ok(None) };
-        let path = self.prediction.out.join(file_name(student, &story.name));
+        let path = self.prediction.out.join(file_name(student, &lesson_file.name));
         if path.exists() {
             let path = path.display();
-            return Err(Failure::Usage(format!(
-                "{path} holds an answer already, and the first one counts; to look again: \
-                 {} lesson {} --seed {} --reveal",
+            return Err(CliError::Usage(format!(
+                "{path} already exists, and only the first submission counts; to see the results, run:\n  {} \
+                 lesson {} --seed {} --reveal",
                 Program::CLASSROOM,
-                portable(name),
-                seed_of(student, &story.name)
+                portable_scenario_arg(name),
+                student_seed(student, &lesson_file.name)
             )));
         }
         Ok(Some(path))
@@ -178,113 +197,127 @@ impl Lesson {
 
     fn reveal(
         &self,
-        story: &StoryFile,
-        compared: &Comparison,
+        lesson_file: &LessonFile,
+        comparison: &VariantComparison,
         answer: Option<&[String]>,
-        (file, again): (Option<&Path>, &str),
+        (file, reveal_command): (Option<&Path>, &str),
         terminal: &mut Terminal,
-    ) -> Result<(), Failure> {
-        let (review, lesson, seed) = (Review::new(story, compared, answer), &story.lesson, compared.seed);
-        let Review { score, digest, .. } = review;
+    ) -> Result<(), CliError> {
+        let (review, lesson, seed) =
+            (LessonReview::new(lesson_file, comparison, answer), &lesson_file.lesson, comparison.seed);
+        let LessonReview { score, digest, .. } = review;
         let judged = if answer.is_some() { &review.judged[..] } else { &[] };
         if terminal.json {
             let revealed = json!({
-                "name": story.name, "version": lesson.version, "seed": seed, "student": self.prediction.student,
-                "answer": answer, "judged": judged, "score": score, "of": lesson.questions.len(), "claims": compared.claims,
-                "moral": lesson.moral, "digest": digest, "file": file.map(|file| file.display().to_string()),
+                "name": lesson_file.name, "version": lesson.version, "seed": seed, "student": self.prediction.student,
+                "answer": answer, "judged": judged, "score": score, "of": lesson.questions.len(), "claims": comparison.claims,
+                "moral": lesson.takeaway, "digest": digest, "file": file.map(|file| file.display().to_string()),
             });
-            return terminal.line(&line("revealed", revealed));
+            return terminal.line(&to_json_line("revealed", revealed));
         }
         let style = terminal.style;
-        let mut text = format!("\n{}\n", style.paint(Tone::Strong, "What happened"));
-        // Who answered wants to know whether it was right; the table is there on demand, or if something is wrong with it.
-        if self.prediction.reveal || !compared.holds() {
-            text += &format!("{}\n\n{}\n", claims(story, &compared.claims, style), basis(story));
+        let mut text = format!("\n{}\n", style.paint(Highlight::Strong, "Results"));
+        // Show the full table only on request, or if a prediction does not hold.
+        if self.prediction.reveal || !comparison.all_claims_hold() {
+            text += &format!(
+                "{}\n\n{}\n",
+                format_claims(lesson_file, &comparison.claims, style),
+                format_assumptions(lesson_file)
+            );
         }
-        text += &review.text(style);
+        text += &review.to_text(style);
         if !self.prediction.reveal {
-            text += &format!("\n{}\n", hang("", &format!("All measurements: {again}"), 2));
+            text += &format!("\nTo see all measurements:\n  {reveal_command}\n");
         }
         if !judged.is_empty() {
-            let end = file.map_or(".".into(), |file| format!("; handed in as {}", file.display()));
-            text += &format!("\n{score} of {} right{end}\n", judged.len());
+            let end = file.map_or(".".into(), |file| format!("; submission saved to {}", file.display()));
+            text += &format!("\n{score} of {} correct{end}\n", judged.len());
         }
-        text += &style.paint(Tone::Dim, &format!("seed {seed}, lesson version {}, digest {digest}", lesson.version));
-        show(terminal, &(text + "\n"))
+        text +=
+            &style.paint(Highlight::Dim, &format!("seed {seed}, lesson version {}, digest {digest}", lesson.version));
+        print_text(terminal, &(text + "\n"))
     }
 }
 
-/// The lesson of this name or in the file at this path.
-fn story(name: &str) -> Result<StoryFile, Failure> {
-    if let Some(story) = stories::find(name) {
+/// Loads the built-in lesson called `name`, or else the lesson file at that path.
+fn lesson_file(name: &str) -> Result<LessonFile, CliError> {
+    if let Some(story) = lessons::find_lesson(name) {
         return Ok(story);
     }
     let path = Path::new(name);
     if !path.exists() {
-        let names = [stories::list::names(), case::names()].concat();
-        let allowed = allowed(name, names);
-        return Err(Failure::input(format!("there is neither a lesson or case `{name}` nor such a file; {allowed}")));
+        let names = [lessons::registry::lesson_names(), case::names()].concat();
+        let allowed = allowed_names_help(name, names);
+        return Err(CliError::input(format!("no lesson, case study or file named `{name}`; {allowed}")));
     }
-    let text = bounds::read(path).map_err(|error| Failure::input(format!("{name}: {error}")))?;
-    if !is_story(&text) {
-        let help = format!("a scenario is run by: {} compare {}", Program::CLASSROOM, portable(name));
-        return Err(Failure::input(format!("{name} holds no lesson; {help}")));
+    let text = limits::read_limited(path).map_err(|error| CliError::input(format!("cannot read {name}: {error}")))?;
+    if !is_lesson_file(&text) {
+        let help =
+            format!("to run it as a scenario:\n  {} compare {}", Program::CLASSROOM, portable_scenario_arg(name));
+        return Err(CliError::input(format!("{name} is not a lesson file; {help}")));
     }
-    StoryFile::parse(name, &text).map_err(Failure::from)
+    LessonFile::parse(name, &text).map_err(CliError::from)
 }
 
-/// What happens as a page. A story about systems of the testbed has a scenario of its name: the page shows their runs.
-fn page_of(name: &str, story: &StoryFile, compared: &Comparison) -> Result<String, Failure> {
-    let seed = compared.seed;
-    let Some(scenario) = scenario::find(name).map(scenario::Scenario::prefer_fast) else {
-        let command = format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable(name));
-        return Ok(page::page(story, compared, &command));
+/// Renders the results as HTML. If a scenario has the lesson's name, renders that scenario's runs in the HTML viewer
+/// instead.
+fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantComparison) -> Result<String, CliError> {
+    let seed = comparison.seed;
+    let Some(scenario) = scenario::find_built_in(name).map(scenario::Scenario::prefer_fast) else {
+        let command = format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable_scenario_arg(name));
+        return Ok(page::render_lesson_report(lesson_file, comparison, &command));
     };
     let mut systems = System::all();
     systems.retain(|system| scenario.expect.contains_key(system.name()));
-    let runs = run::compare(&scenario, &systems, seed, &Options::default())?;
+    let runs = run::compare(&scenario, &systems, seed, &RunOptions::default())?;
     Ok(run_page(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))
 }
 
-/// Shows the setting, so that there is something to read during the runs. Of a changed story, it marks the choices by
-/// runs, and names the questions that are left without a solution.
-fn introduce(story: &mut StoryFile, seed: u64, terminal: &mut Terminal) -> Result<(), Failure> {
-    let StoryFile { name, title, lesson, model, .. } = story;
+/// Prints the introduction before the runs start. For a modified lesson, also determines the correct choices by
+/// simulation and lists the questions that no longer apply.
+fn introduce(lesson_file: &mut LessonFile, seed: u64, terminal: &mut Terminal) -> Result<(), CliError> {
+    let LessonFile { name, title, lesson, model, .. } = lesson_file;
     if !terminal.json {
-        show(terminal, &introduction(name, title, &paragraphs(&lesson.setting), terminal.style))?;
+        print_text(terminal, &format_introduction(name, title, &paragraphs(&lesson.background), terminal.style))?;
     }
-    if !lesson.is_unmarked() {
+    if !lesson.needs_answer_key() {
         return Ok(());
     }
-    working(terminal, 1, |_| lesson.mark_by_runs(&**model, seed))?;
+    with_progress(terminal, 1, |_| lesson.compute_answer_key(&**model, seed))?;
     if !terminal.json {
-        for Question { ask, .. } in &lesson.left_out {
-            let text = format!("Not asked, since it is about the story as it is shipped: {ask}");
-            show(terminal, &format!("\n{}\n", wrap(&text, WIDTH, 0)))?;
+        for Question { prompt, .. } in &lesson.skipped {
+            let text = format!("Skipped, because it applies only to the unmodified lesson: {prompt}");
+            print_text(terminal, &format!("\n{}\n", wrap(&text, LINE_WIDTH, 0)))?;
         }
     }
     Ok(())
 }
 
-/// The evidence and the questions; gives nothing away.
-fn question(story: &StoryFile, compared: &Comparison, terminal: &mut Terminal) -> Result<(), Failure> {
-    let view = Prompt::new(story, compared);
+/// Prints the evidence and the questions, without the answers.
+fn print_questions(
+    lesson_file: &LessonFile,
+    comparison: &VariantComparison,
+    terminal: &mut Terminal,
+) -> Result<(), CliError> {
+    let view = LessonPrompt::new(lesson_file, comparison);
     if !terminal.json {
-        return show(terminal, &view.text());
+        return print_text(terminal, &view.to_text());
     }
     let tables: Vec<_> = view.evidence.iter().map(|chart| &chart.table).collect();
-    let told = json!({
-        "name": story.name, "title": story.title, "version": story.lesson.version, "seed": compared.seed,
-        "variants": story.model.variant_names(), "setting": story.lesson.setting, "evidence": tables, "questions": view.questions,
+    let fields = json!({
+        "name": lesson_file.name, "title": lesson_file.title, "version": lesson_file.lesson.version, "seed": comparison.seed,
+        "variants": lesson_file.model.variant_names(), "setting": lesson_file.lesson.background, "evidence": tables, "questions": view.questions,
     });
-    terminal.line(&line("lesson", told))
+    terminal.line(&to_json_line("lesson", fields))
 }
 
-/// Asks the user at the terminal, until each question has an answer.
-fn ask(story: &StoryFile, terminal: &mut Terminal) -> Result<Vec<String>, Failure> {
+/// Prompts for an answer to each question.
+fn prompt_for_answers(lesson_file: &LessonFile, terminal: &mut Terminal) -> Result<Vec<String>, CliError> {
     terminal.line("")?;
-    let questions = (1..).zip(&story.lesson.questions);
+    let questions = (1..).zip(&lesson_file.lesson.questions);
     questions
-        .map(|(number, question)| prompt(terminal, &format!("Your answer to {number}: "), |text| question.read(text)))
+        .map(|(number, question)| {
+            prompt(terminal, &format!("Your answer to {number}: "), |text| question.parse_answer(text))
+        })
         .collect()
 }

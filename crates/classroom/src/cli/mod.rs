@@ -1,30 +1,32 @@
-//! The commands that this crate adds to `schism`.
+//! The subcommands that this crate adds to `schism`.
 
-mod answer;
 mod case;
 mod catalogue;
+mod console;
 mod grades;
-mod lab;
 mod lesson;
-mod wording;
+mod playground;
+mod submission;
 
 use clap::Subcommand;
-use schism_cli::{Exit, Failure, More, Terminal};
+use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
-/// What a class needs.
+/// Subcommands for teaching.
 #[derive(Subcommand)]
-pub enum Classroom {
-    /// Tell a story of a failure, ask what happens, and show it; or let a case be solved.
-    Lesson(Box<lesson::Lesson>),
-    /// Serve the playground to the browsers of this machine.
-    Lab(lab::Lab),
+pub enum ClassroomCommand {
+    /// Run a lesson or a case study.
+    #[command(after_help = "Example:\n  cargo classroom lesson retry-storm --reveal")]
+    Lesson(Box<lesson::LessonArgs>),
+    /// Serve the interactive playground on localhost.
+    #[command(after_help = "Example:\n  cargo classroom playground --port 7878")]
+    Playground(playground::PlaygroundArgs),
 }
 
-impl More for Classroom {
-    fn run(self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl CliExtension for ClassroomCommand {
+    fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
-            Classroom::Lesson(command) => command.run(terminal),
-            Classroom::Lab(command) => command.run(terminal),
+            ClassroomCommand::Lesson(command) => command.run(terminal),
+            ClassroomCommand::Playground(command) => command.run(terminal),
         }
     }
 }

@@ -1,86 +1,88 @@
-//! A case as far as it is solved. The serialised form is what the playground's script reads.
+//! The view model of a case study in progress. The playground's script reads its serialized form.
 
-use super::text::{lettered, paragraphs, verdict};
-use crate::stories::case::{Case, Opened};
-use crate::stories::model::Complaint;
-use crate::stories::question::{chosen, letter};
-use crate::stories::trial::Tried;
-use schism::report::json::line;
+use super::text::{format_choices, format_grade, paragraphs};
+use crate::lessons::case::{CaseRun, CaseStudy};
+use crate::lessons::choice_simulation::CriterionResult;
+use crate::lessons::model::ValidationError;
+use crate::lessons::question::{choice_letter, parse_choice};
+use schism::report::json_lines::to_json_line;
 use schism::run::RunError;
-use schism::run::life::{Life, Span};
+use schism::run::request_spans::{RequestSpan, RequestTimeline};
 use schism::trace::digest::Digest;
-use schism_viewer::style::{Style, Tone, WIDTH, count, hang, wrap};
+use schism_viewer::style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap, wrap_with_prefix};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-/// How far a case is solved.
+/// The choices that a student has made in a case study.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[cfg_attr(feature = "cli", derive(clap::Args))]
 #[serde(default)]
-pub struct Steps {
-    /// Ask for evidence: numbers, separated by commas. Each takes minutes, and there is no time for all.
+pub struct CaseSteps {
+    /// Comma-separated numbers of the evidence to request. Each costs minutes, and there is not enough time for all.
     #[cfg_attr(feature = "cli", arg(long = "ask", value_name = "NUMBERS", value_delimiter = ','))]
     pub asked: Vec<usize>,
-    /// Name the cause: a letter. You learn whether it is, and what can be done about the real one.
+    /// Letter of the suspected cause. Shows whether it is correct, and lists the possible fixes.
     #[cfg_attr(feature = "cli", arg(long, value_name = "LETTER"))]
     pub cause: Option<String>,
-    /// Choose a cure, and see it run: a letter.
+    /// Letter of the fix to simulate.
     #[cfg_attr(feature = "cli", arg(long, value_name = "LETTER", requires = "cause"))]
-    pub cure: Option<String>,
+    pub fix: Option<String>,
 }
 
-impl Steps {
-    /// Checks the steps, and returns the indices of the cause and of the cure.
+impl CaseSteps {
+    /// Validates the steps and returns the indices of the chosen cause and fix.
     ///
     /// # Errors
-    /// If an inquiry or a letter does not exist, the inquiries take too long, or a step was skipped.
-    pub(crate) fn check(&self, case: &Case) -> Result<(Option<usize>, Option<usize>), Complaint> {
+    /// Returns an error if an inquiry or letter does not exist, the inquiries exceed the time budget, or a step was
+    /// skipped.
+    pub(crate) fn validate(&self, case: &CaseStudy) -> Result<(Option<usize>, Option<usize>), ValidationError> {
         case.minutes_for(&self.asked)?;
-        let index = |text: &Option<String>, choices| text.as_deref().map(|text| chosen(text, choices)).transpose();
-        let (cause, cure) = (index(&self.cause, case.causes.len())?, index(&self.cure, case.cure.choices.len())?);
+        let index =
+            |text: &Option<String>, choices| text.as_deref().map(|text| parse_choice(text, choices)).transpose();
+        let (cause, fix) = (index(&self.cause, case.causes.len())?, index(&self.fix, case.fix.choices.len())?);
         if cause.is_some() {
-            case.may_name_a_cause(&self.asked)?;
-        } else if cure.is_some() {
-            return Err(Complaint::new("a cure needs a cause", "name the cause before you choose a cure"));
+            case.require_evidence(&self.asked)?;
+        } else if fix.is_some() {
+            return Err(ValidationError::new("no cause was chosen", "choose a cause before choosing a fix"));
         }
-        Ok((cause, cure))
+        Ok((cause, fix))
     }
 
-    /// The command line that takes these steps.
-    pub(crate) fn command(&self, case: &str, seed: u64) -> String {
-        let asked = self.asked.iter().map(usize::to_string).reduce(|list, number| format!("{list},{number}"));
-        let options = [("ask", &asked), ("cause", &self.cause), ("cure", &self.cure)];
+    /// Returns the command line that repeats these steps.
+    pub(crate) fn to_command(&self, case: &str, seed: u64) -> String {
+        let requested = self.asked.iter().map(usize::to_string).reduce(|list, number| format!("{list},{number}"));
+        let options = [("ask", &requested), ("cause", &self.cause), ("fix", &self.fix)];
         let given = options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
         format!("{} lesson {case} --seed {seed}{}", schism_viewer::Program::CLASSROOM, given.collect::<String>())
     }
 }
 
-/// The part of a case that a student has uncovered.
+/// The parts of a case study that have been revealed to the student.
 #[derive(Debug, Serialize)]
 pub(crate) struct CaseView<'a> {
     #[serde(skip)]
-    case: &'a Case,
+    case: &'a CaseStudy,
     #[serde(skip)]
     seed: u64,
-    /// The run that the evidence comes from.
+    /// The run from which the evidence is taken.
     #[serde(skip)]
-    pub opened: Opened,
-    /// Whether an inquiry that follows requests was made.
+    pub run: CaseRun,
+    /// Whether the student has requested the request traces.
     #[serde(skip)]
-    pub follows: bool,
+    pub shows_traces: bool,
     name: &'a str,
     title: &'a str,
     minutes: u32,
-    /// The minutes that the inquiries took.
+    /// The minutes spent on inquiries.
     pub used: u32,
     situation: Vec<String>,
     symptom: String,
     inquiries: Vec<InquiryView<'a>>,
     causes: Vec<&'a str>,
-    cause: Option<Verdict<'a>>,
-    /// The possible cures, once a cause was named.
-    cure: Option<Cures<'a>>,
-    outcome: Option<Outcome<'a>>,
+    cause: Option<GradedChoice<'a>>,
+    /// The possible fixes, once a cause has been chosen.
+    fix: Option<FixOptions<'a>>,
+    outcome: Option<FixOutcome<'a>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -91,193 +93,209 @@ struct InquiryView<'a> {
 }
 
 #[derive(Debug, Serialize)]
-struct Cures<'a> {
+struct FixOptions<'a> {
     ask: &'a str,
     choices: Vec<&'a str>,
 }
 
-/// A graded choice.
+/// A choice with its grade.
 #[derive(Debug, Serialize)]
-struct Verdict<'a> {
+struct GradedChoice<'a> {
     chosen: char,
     right: bool,
     solution: char,
-    /// Why the chosen one is right, or not.
+    /// The explanation of the chosen option.
     because: &'a str,
 }
 
-/// The result of a cure.
+/// The result of the chosen fix.
 #[derive(Debug, Serialize)]
-struct Outcome<'a> {
-    verdict: Verdict<'a>,
-    /// The measurements of its run; `None` if it cannot be run.
+struct FixOutcome<'a> {
+    verdict: GradedChoice<'a>,
+    /// The measurements of the fix's run, or `None` if it cannot be simulated.
     #[serde(skip)]
-    tried: Option<Vec<Tried>>,
+    tried: Option<Vec<CriterionResult>>,
     ran: String,
     moral: Vec<String>,
     digest: Digest,
 }
 
-impl<'a> Verdict<'a> {
-    fn new(chosen: usize, right: impl Iterator<Item = bool>, because: &'a str) -> Verdict<'a> {
+impl<'a> GradedChoice<'a> {
+    fn new(chosen: usize, right: impl Iterator<Item = bool>, because: &'a str) -> GradedChoice<'a> {
         let solution = right.take_while(|right| !right).count();
-        Verdict { chosen: letter(chosen), right: chosen == solution, solution: letter(solution), because }
+        GradedChoice {
+            chosen: choice_letter(chosen),
+            right: chosen == solution,
+            solution: choice_letter(solution),
+            because,
+        }
     }
 
-    fn text(&self, style: Style) -> String {
-        let said = verdict(&self.chosen.to_string(), self.right, &self.solution.to_string(), style);
-        format!("{said}\n{}\n", hang("   ", self.because, 3))
+    fn to_text(&self, style: TerminalStyle) -> String {
+        let summary = format_grade(&self.chosen.to_string(), self.right, &self.solution.to_string(), style);
+        format!("{summary}\n{}\n", wrap_with_prefix("   ", self.because, 3))
     }
 }
 
 impl<'a> CaseView<'a> {
-    /// Runs a case; nothing is uncovered yet.
+    /// Runs `case` and returns a view in which nothing has been revealed.
     ///
     /// # Errors
-    /// As [`Case::open`].
-    pub(crate) fn open(case: &'a Case, seed: u64) -> Result<CaseView<'a>, RunError> {
-        let opened = case.open(seed)?;
+    /// Returns an error if the run fails.
+    pub(crate) fn new(case: &'a CaseStudy, seed: u64) -> Result<CaseView<'a>, RunError> {
+        let run_result = case.run_incident(seed)?;
         let inquiries = case.inquiries.iter();
         Ok(CaseView {
             case,
             seed,
-            follows: false,
+            shows_traces: false,
             name: &case.name,
             title: &case.title,
             minutes: case.minutes,
             used: 0,
-            situation: paragraphs(&case.situation),
-            symptom: opened.symptom.sentence(),
-            inquiries: inquiries.map(|it| InquiryView { ask: &it.ask, minutes: it.minutes, finds: None }).collect(),
+            situation: paragraphs(&case.background),
+            symptom: run_result.symptom.sentence(),
+            inquiries: inquiries
+                .map(|inquiry| InquiryView { ask: &inquiry.prompt, minutes: inquiry.minutes, finds: None })
+                .collect(),
             causes: case.causes.iter().map(|cause| cause.text.as_str()).collect(),
             cause: None,
-            cure: None,
+            fix: None,
             outcome: None,
-            opened,
+            run: run_result,
         })
     }
 
-    /// Uncovers inquiries. `asked` has the numbers, from 1, of all that were made so far.
+    /// Reveals the findings of inquiries. `requested` holds the 1-based numbers of all inquiries so far.
     ///
     /// # Errors
-    /// As [`Case::minutes_for`].
-    pub(crate) fn ask(&mut self, asked: &[usize]) -> Result<(), Complaint> {
-        self.used = self.case.minutes_for(asked)?;
-        for index in asked.iter().map(|number| number - 1) {
-            self.inquiries[index].finds = Some(self.opened.finds[index].sentence());
-            self.follows |= self.case.inquiries[index].follow;
+    /// Returns an error if an inquiry does not exist or the time budget is exceeded.
+    pub(crate) fn reveal_findings(&mut self, requested: &[usize]) -> Result<(), ValidationError> {
+        self.used = self.case.minutes_for(requested)?;
+        for index in requested.iter().map(|number| number - 1) {
+            self.inquiries[index].finds = Some(self.run.findings[index].sentence());
+            self.shows_traces |= self.case.inquiries[index].shows_traces;
         }
         Ok(())
     }
 
-    /// Grades the cause with this index, and uncovers the cures.
-    pub(crate) fn name_cause(&mut self, index: usize) {
+    /// Grades the cause at `index` and reveals the possible fixes.
+    pub(crate) fn choose_cause(&mut self, index: usize) {
         let causes = &self.case.causes;
-        self.cause = Some(Verdict::new(index, causes.iter().map(|cause| cause.right), &causes[index].because));
-        let choices = self.case.cure.choices.iter().map(|choice| choice.text.as_str()).collect();
-        self.cure = Some(Cures { ask: &self.case.cure.ask, choices });
+        self.cause =
+            Some(GradedChoice::new(index, causes.iter().map(|cause| cause.correct), &causes[index].explanation));
+        let choices = self.case.fix.choices.iter().map(|choice| choice.text.as_str()).collect();
+        self.fix = Some(FixOptions { ask: &self.case.fix.prompt, choices });
     }
 
-    /// Runs and grades the cure with this index.
+    /// Simulates and grades the fix at `index`.
     ///
     /// # Errors
-    /// As [`Case::try_cure`].
-    pub(crate) fn try_cure(&mut self, index: usize) -> Result<(), RunError> {
-        let (case, cures) = (self.case, &self.case.cure.choices);
-        let tried = case.try_cure(index, self.seed)?;
-        let said: Vec<String> = tried.iter().flatten().map(|tried| tried.said(case.unit(&tried.claim))).collect();
-        let ran = match &cures[index].unplayed {
-            Some(why) => format!("It was not run: {why}"),
-            None => format!("It was run. {}", said.join(" ")),
+    /// Returns an error if the run fails.
+    pub(crate) fn choose_fix(&mut self, index: usize) -> Result<(), RunError> {
+        let (case, fixes) = (self.case, &self.case.fix.choices);
+        let tried = case.simulate_fix(index, self.seed)?;
+        let summaries: Vec<String> =
+            tried.iter().flatten().map(|tried| tried.describe(case.claim_unit(&tried.claim))).collect();
+        let ran = match &fixes[index].not_simulated {
+            Some(reason) => format!("Not simulated: {reason}"),
+            None => format!("Simulation result: {}", summaries.join(" ")),
         };
-        let verdict = Verdict::new(index, cures.iter().map(|cure| cure.right), &cures[index].because);
+        let verdict = GradedChoice::new(index, fixes.iter().map(|fix| fix.correct), &fixes[index].explanation);
         self.outcome =
-            Some(Outcome { verdict, tried, ran, moral: paragraphs(&case.moral), digest: self.opened.digest });
+            Some(FixOutcome { verdict, tried, ran, moral: paragraphs(&case.takeaway), digest: self.run.digest });
         Ok(())
     }
 
-    /// The latest step as a line of `--format json`: the outcome of the cure, the verdict on the cause, or the evidence.
-    pub(crate) fn json(&self) -> String {
+    /// Returns the latest step (the evidence, the graded cause or the fix's outcome) as a JSON line.
+    pub(crate) fn to_json(&self) -> String {
         let CaseView { case, seed, name, title, minutes, used, symptom, inquiries, causes, cause, .. } = self;
-        match (&self.outcome, &self.cure) {
-            (Some(Outcome { verdict, tried, digest, .. }), _) => line(
-                "cure",
+        match (&self.outcome, &self.fix) {
+            (Some(FixOutcome { verdict, tried, digest, .. }), _) => to_json_line(
+                "fix",
                 json!({
-                    "name": name, "seed": seed, "cure": verdict, "tried": tried, "moral": case.moral, "digest": digest,
+                    "name": name, "seed": seed, "fix": verdict, "tried": tried, "moral": case.takeaway, "digest": digest,
                 }),
             ),
-            (None, Some(cure)) => line(
+            (None, Some(fix)) => to_json_line(
                 "cause",
                 json!({
-                    "name": name, "seed": seed, "minutes": used, "cause": cause, "cure": cure.ask, "cures": cure.choices,
+                    "name": name, "seed": seed, "minutes": used, "cause": cause, "fix": fix.ask, "fixes": fix.choices,
                 }),
             ),
-            (None, None) => line(
+            (None, None) => to_json_line(
                 "case",
                 json!({
-                    "name": name, "title": title, "seed": seed, "minutes": minutes, "situation": case.situation,
+                    "name": name, "title": title, "seed": seed, "minutes": minutes, "situation": case.background,
                     "symptom": symptom, "inquiries": inquiries, "causes": causes,
-                    "followed": if self.follows { self.opened.telling() } else { Vec::new() },
+                    "followed": if self.shows_traces { self.run.representative_requests() } else { Vec::new() },
                 }),
             ),
         }
     }
 
-    /// The latest step as text for a terminal.
-    pub(crate) fn text(&self, style: Style) -> String {
-        if let Some(Outcome { verdict, ran, moral, digest, .. }) = &self.outcome {
-            let again = style.paint(Tone::Dim, &format!("seed {}, digest {digest}", self.seed));
-            let (ran, moral) = (hang("   ", ran, 3), wrap(&moral.join(" "), WIDTH, 0));
-            return format!("\nThe cure, {}{ran}\n\n{moral}\n\n{again}\n", verdict.text(style));
+    /// Returns the latest step as text for the terminal.
+    pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
+        if let Some(FixOutcome { verdict, ran, moral, digest, .. }) = &self.outcome {
+            let footer = style.paint(Highlight::Dim, &format!("seed {}, digest {digest}", self.seed));
+            let (ran, moral) = (wrap_with_prefix("   ", ran, 3), wrap(&moral.join(" "), LINE_WIDTH, 0));
+            return format!("\nFix {}{ran}\n\n{moral}\n\n{footer}\n", verdict.to_text(style));
         }
-        if let (Some(cause), Some(cure)) = (&self.cause, &self.cure) {
-            let (ask, cures) = (wrap(cure.ask, WIDTH, 0), lettered(&cure.choices, ""));
+        if let (Some(cause), Some(fix)) = (&self.cause, &self.fix) {
+            let (ask, fixes) = (wrap(fix.ask, LINE_WIDTH, 0), format_choices(&fix.choices, ""));
             let used = format!("{} of {} minutes used.", self.used, self.minutes);
-            return format!("\nThe cause, {}\n{used}\n\n{ask}\n{cures}", cause.text(style));
+            return format!("\nCause {}\n{used}\n\n{ask}\n{fixes}", cause.to_text(style));
         }
-        let mut text =
-            format!("\n{}\n\nYou have {} minutes, and may ask:\n", wrap(&self.symptom, WIDTH, 0), self.minutes);
+        let mut text = format!(
+            "\n{}\n\nYou have {} minutes to gather evidence:\n",
+            wrap(&self.symptom, LINE_WIDTH, 0),
+            self.minutes
+        );
         for (number, InquiryView { ask, minutes, .. }) in (1..).zip(&self.inquiries) {
-            let asked = hang(&format!("{number:>4}. "), &format!("{ask} ({minutes} minutes)"), 6);
-            text += &format!("{asked}\n{}", self.finding(number));
+            let entry = wrap_with_prefix(&format!("{number:>4}. "), &format!("{ask} ({minutes} minutes)"), 6);
+            text += &format!("{entry}\n{}", self.format_finding(number));
         }
-        text + "\nWhat is the matter?\n" + &lettered(&self.causes, "")
+        text + "\nWhat is the cause?\n" + &format_choices(&self.causes, "")
     }
 
-    /// The lines with the result of the inquiry with this number, from 1; none if it was not made.
-    pub(crate) fn finding(&self, number: usize) -> String {
+    /// Formats the finding of the inquiry with this 1-based number. Returns an empty string if it was not requested.
+    pub(crate) fn format_finding(&self, number: usize) -> String {
         let Some(finds) = &self.inquiries[number - 1].finds else { return String::new() };
-        let lives = if self.case.inquiries[number - 1].follow { self.opened.telling() } else { Vec::new() };
-        let waterfalls: String = lives.into_iter().map(|life| waterfall(life, 8) + "\n").collect();
-        format!("{}\n{waterfalls}", hang("      > ", finds, 8))
+        let requests =
+            if self.case.inquiries[number - 1].shows_traces { self.run.representative_requests() } else { Vec::new() };
+        let waterfalls: String = requests.into_iter().map(|request| waterfall(request, 8) + "\n").collect();
+        format!("{}\n{waterfalls}", wrap_with_prefix("      > ", finds, 8))
     }
 }
 
-/// The spans that are listed of a request, one a line.
-const LISTED: usize = 12;
+/// The maximum number of spans listed per request.
+const MAX_LISTED_SPANS: usize = 12;
 
-fn waterfall(life: &Life, indent: usize) -> String {
-    let which = match life.served {
-        Some(false) => "The slowest of those that were not served",
-        _ => "The median of those that were served",
+fn waterfall(request: &RequestTimeline, indent: usize) -> String {
+    let label = match request.served {
+        Some(false) => "Slowest failed request",
+        _ => "Median successful request",
     };
-    let head = format!("{which}, offered at {:.2} s: {}.", life.at_ns as f64 / 1e9, took(life.took_ns()));
-    let mut lines = vec![hang(&" ".repeat(indent), &head, indent)];
-    let line = |part: &str, ns: u64, what: &str| {
-        let lead = format!("{:indent$}{:>9}  {part:<10}  ", "", took(ns));
-        hang(&lead, what, lead.len())
+    let head =
+        format!("{label}, started at {:.2} s: {}.", request.at_ns as f64 / 1e9, format_duration(request.latency_ns()));
+    let mut lines = vec![wrap_with_prefix(&" ".repeat(indent), &head, indent)];
+    let line = |phase: &str, ns: u64, description: &str| {
+        let lead = format!("{:indent$}{:>9}  {phase:<10}  ", "", format_duration(ns));
+        wrap_with_prefix(&lead, description, lead.len())
     };
-    let length = |span: &Span| span.until_ns - span.from_ns;
-    lines.extend(life.spans.iter().take(LISTED).map(|span| line(span.part.into(), length(span), &span.what)));
-    if let Some(rest) = life.spans.get(LISTED..).filter(|rest| !rest.is_empty()) {
-        let steps = count(rest.len() as u64, "more step");
+    let length = |span: &RequestSpan| span.until_ns - span.from_ns;
+    lines.extend(
+        request.spans.iter().take(MAX_LISTED_SPANS).map(|span| line(span.kind.into(), length(span), &span.label)),
+    );
+    if let Some(rest) = request.spans.get(MAX_LISTED_SPANS..).filter(|rest| !rest.is_empty()) {
+        let steps = pluralize(rest.len() as u64, "more step");
         lines.push(line("", rest.iter().map(length).sum(), &format!("in {steps}")));
     }
     lines.join("\n")
 }
 
-/// How long something took.
-fn took(ns: u64) -> String {
+/// Formats a duration in seconds or milliseconds.
+fn format_duration(ns: u64) -> String {
     match ns {
         1_000_000_000.. => format!("{:.2} s", ns as f64 / 1e9),
         _ => format!("{:.2} ms", ns as f64 / 1e6),

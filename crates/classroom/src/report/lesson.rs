@@ -1,24 +1,24 @@
-//! A lesson before an answer and after it. The serialised forms are what the scripts of the pages read.
+//! View models of a lesson before and after it is answered. The pages' scripts read their serialized forms.
 
-use super::drawn::Chart;
-use super::text::{lettered, paragraphs, table, verdict, wrapped};
-use crate::stories::claim::Claim;
-use crate::stories::lesson::{grade, score};
-use crate::stories::question::{Judged, Question};
-use crate::stories::{Comparison, StoryFile, StoryRun};
-use schism::report::lives::Lives;
+use super::chart::Chart;
+use super::text::{format_choices, format_grade, format_table, paragraphs, wrap_paragraphs};
+use crate::lessons::claim::CheckedClaim;
+use crate::lessons::lesson_text::{grade_answers, score};
+use crate::lessons::question::{GradedAnswer, Question};
+use crate::lessons::{LessonFile, VariantComparison, VariantRun};
+use schism::report::span_table::RequestSpanTable;
 use schism::trace::digest::Digest;
-use schism_viewer::style::{Style, WIDTH, hang, wrap};
+use schism_viewer::style::{LINE_WIDTH, TerminalStyle, wrap, wrap_with_prefix};
 use serde::Serialize;
 
-/// A lesson up to its questions. It contains neither the claims nor the solutions.
+/// The introduction, evidence and questions of a lesson, without claims or solutions.
 #[derive(Debug, Serialize)]
-pub(crate) struct Prompt<'a> {
+pub(crate) struct LessonPrompt<'a> {
     name: &'a str,
     title: &'a str,
     version: u32,
     setting: Vec<String>,
-    /// The evidence of the variant that an engineer on call would look at.
+    /// The evidence that an on-call engineer would see.
     pub evidence: Vec<Chart>,
     /// The questions, in order.
     pub questions: Vec<OpenQuestion<'a>>,
@@ -28,140 +28,156 @@ pub(crate) struct Prompt<'a> {
 #[derive(Debug, Serialize)]
 pub(crate) struct OpenQuestion<'a> {
     ask: &'a str,
-    /// The unit of the number that is asked for; empty for a choice.
+    /// The unit of a numeric answer. Empty for a multiple-choice question.
     unit: &'static str,
-    /// The texts of the choices; none if a number is asked for.
+    /// The choices. Empty for a numeric question.
     choices: Vec<&'a str>,
 }
 
 impl OpenQuestion<'_> {
     fn new(question: &Question) -> OpenQuestion<'_> {
         let choices = question.choices.iter().map(|choice| choice.text.as_str()).collect();
-        OpenQuestion { ask: &question.ask, unit: question.unit(), choices }
+        OpenQuestion { ask: &question.prompt, unit: question.unit(), choices }
     }
 }
 
-impl<'a> Prompt<'a> {
-    /// The prompt of a story. `compared` must include the variant whose evidence is shown.
-    pub(crate) fn new(story: &'a StoryFile, compared: &Comparison) -> Prompt<'a> {
-        let shown = compared.runs.iter().filter(|run| run.setup.variant == story.lesson.evidence);
-        Prompt {
-            name: &story.name,
-            title: &story.title,
-            version: story.lesson.version,
-            setting: paragraphs(&story.lesson.setting),
-            evidence: shown.flat_map(|run| &run.observed.evidence).map(Chart::of).collect(),
-            questions: story.lesson.questions.iter().map(OpenQuestion::new).collect(),
+impl<'a> LessonPrompt<'a> {
+    /// Creates the prompt for a lesson. `comparison` must include the variant that provides the evidence.
+    pub(crate) fn new(lesson_file: &'a LessonFile, comparison: &VariantComparison) -> LessonPrompt<'a> {
+        let shown = comparison.runs.iter().filter(|run| run.setup.variant == lesson_file.lesson.evidence);
+        LessonPrompt {
+            name: &lesson_file.name,
+            title: &lesson_file.title,
+            version: lesson_file.lesson.version,
+            setting: paragraphs(&lesson_file.lesson.background),
+            evidence: shown.flat_map(|run| &run.observed.evidence).map(Chart::from_table).collect(),
+            questions: lesson_file.lesson.questions.iter().map(OpenQuestion::new).collect(),
         }
     }
 
-    /// The evidence and the questions for a terminal, which shows the setting before anything runs.
-    pub(crate) fn text(&self) -> String {
-        let tables = self.evidence.iter().map(|chart| format!("\n{}\n", table(&chart.table)));
+    /// Formats the evidence and questions for the terminal. The introduction is printed earlier, before the runs.
+    pub(crate) fn to_text(&self) -> String {
+        let tables = self.evidence.iter().map(|chart| format!("\n{}\n", format_table(&chart.table)));
         let questions = (1..).zip(&self.questions).map(|(number, OpenQuestion { ask, choices, .. })| {
-            format!("\n{}\n{}", wrap(&format!("{number}. {ask}"), WIDTH, 3), lettered(choices, ""))
+            format!("\n{}\n{}", wrap(&format!("{number}. {ask}"), LINE_WIDTH, 3), format_choices(choices, ""))
         });
         tables.chain(questions).collect()
     }
 }
 
-/// A graded answer, with the solutions and the moral.
+/// The graded answers to a lesson, with the solutions and the takeaway.
 #[derive(Debug, Serialize)]
-pub(crate) struct Review<'a> {
+pub(crate) struct LessonReview<'a> {
     #[serde(skip)]
     questions: &'a [Question],
     name: &'a str,
     /// The grade of each question.
-    pub judged: Vec<Judged>,
-    /// The number of right answers.
+    pub judged: Vec<GradedAnswer>,
+    /// The number of correct answers.
     pub score: usize,
-    /// For each question, the reasons of its choices.
+    /// For each question, the explanation of each choice.
     reasons: Vec<Vec<&'a str>>,
-    /// For each question that asks for a number, its claim and variant.
+    /// For each numeric question, the claim and variant that it refers to.
     asked_about: Vec<Option<(&'a str, &'a str)>>,
     assumptions: Vec<String>,
     modelled: &'a [String],
     moral: Vec<String>,
-    /// The scenario whose run is shown as a film.
+    /// The scenario whose run is shown as an animation.
     film: Option<&'a str>,
     /// The digest of all runs.
     pub digest: Digest,
 }
 
-impl<'a> Review<'a> {
-    /// Grades one answer per question by the runs of all variants. Without an answer it has only the solutions.
-    pub(crate) fn new(story: &'a StoryFile, compared: &Comparison, answer: Option<&[String]>) -> Review<'a> {
-        let questions = &story.lesson.questions;
-        let judged = grade(&story.lesson, answer.unwrap_or(&vec![String::new(); questions.len()]), &compared.claims);
-        let reasons = |question: &'a Question| question.choices.iter().map(|choice| choice.because.as_str()).collect();
-        let about = |question: &'a Question| question.number().map(|(claim, variant, _)| (claim, variant));
-        Review {
+impl<'a> LessonReview<'a> {
+    /// Grades one answer per question against the runs of all variants. If `answer` is `None`, the review contains only
+    /// the solutions.
+    pub(crate) fn new(
+        lesson_file: &'a LessonFile,
+        comparison: &VariantComparison,
+        answer: Option<&[String]>,
+    ) -> LessonReview<'a> {
+        let questions = &lesson_file.lesson.questions;
+        let judged = grade_answers(
+            &lesson_file.lesson,
+            answer.unwrap_or(&vec![String::new(); questions.len()]),
+            &comparison.claims,
+        );
+        let reasons =
+            |question: &'a Question| question.choices.iter().map(|choice| choice.explanation.as_str()).collect();
+        let about = |question: &'a Question| question.as_numeric().map(|(claim, variant, _)| (claim, variant));
+        LessonReview {
             questions,
-            name: &story.name,
+            name: &lesson_file.name,
             score: score(&judged),
             judged,
             reasons: questions.iter().map(reasons).collect(),
             asked_about: questions.iter().map(about).collect(),
-            assumptions: story.model.assumptions(),
-            modelled: story.model.modelled(),
-            moral: paragraphs(&story.lesson.moral),
-            film: story.lesson.film.as_deref(),
-            digest: compared.digest(),
+            assumptions: lesson_file.model.assumptions(),
+            modelled: lesson_file.model.modelled(),
+            moral: paragraphs(&lesson_file.lesson.takeaway),
+            film: lesson_file.lesson.animation.as_deref(),
+            digest: comparison.digest(),
         }
     }
 
-    /// The grades with their reasons, and the moral, for a terminal.
-    pub(crate) fn text(&self, style: Style) -> String {
+    /// Formats the grades, explanations and takeaway for the terminal.
+    pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let mut text = String::new();
-        for (index, Judged { answer, right, solution, because, .. }) in self.judged.iter().enumerate() {
+        for (index, GradedAnswer { answer, right, solution, because, .. }) in self.judged.iter().enumerate() {
             let given = format!("{answer} {}", self.questions[index].unit());
-            let said = if answer.is_empty() {
-                format!("It is {solution}.")
+            let summary = if answer.is_empty() {
+                format!("The answer is {solution}.")
             } else {
-                verdict(given.trim(), *right, solution, style)
+                format_grade(given.trim(), *right, solution, style)
             };
-            text += &format!("\n{}. {said}\n", index + 1);
+            text += &format!("\n{}. {summary}\n", index + 1);
             if !because.is_empty() {
-                text += &format!("{}\n", hang("   ", because, 3));
+                text += &format!("{}\n", wrap_with_prefix("   ", because, 3));
             }
-            text += &lettered(&self.reasons[index], answer);
+            text += &format_choices(&self.reasons[index], answer);
         }
-        text + &wrapped(&self.moral)
+        text + &wrap_paragraphs(&self.moral)
     }
 }
 
-/// The runs of all variants, as pages draw them.
+/// The claims and runs of all variants, as rendered by the pages.
 #[derive(Debug, Serialize)]
-pub(crate) struct Runs<'a> {
-    claims: &'a [Claim],
-    variants: Vec<VariantRun>,
-    /// When the longest run ends, in simulated microseconds.
+pub(crate) struct LessonRunsView<'a> {
+    claims: &'a [CheckedClaim],
+    variants: Vec<VariantRunView>,
+    /// The end of the longest run, in simulated microseconds.
     until_us: u64,
 }
 
 #[derive(Debug, Serialize)]
-struct VariantRun {
+struct VariantRunView {
     name: &'static str,
     what: String,
     naive: bool,
     evidence: Vec<Chart>,
-    lives: Lives,
+    lives: RequestSpanTable,
 }
 
-impl<'a> Runs<'a> {
-    /// The runs of a comparison.
+impl<'a> LessonRunsView<'a> {
+    /// Creates the view of `comparison`.
     ///
     /// # Panics
-    /// If they are not runs of this story.
-    pub(crate) fn new(story: &StoryFile, compared: &'a Comparison) -> Runs<'a> {
-        let shown = |run: &StoryRun| {
-            let variant = story.model.variant(run.setup.variant).expect("it was run");
-            let evidence = run.observed.evidence.iter().map(Chart::of).collect();
-            let lives = Lives::of(&run.observed.lives);
-            VariantRun { name: variant.name, what: story.model.what(variant), naive: variant.naive, evidence, lives }
+    /// Panics if `comparison` contains a variant that the lesson does not have.
+    pub(crate) fn new(lesson_file: &LessonFile, comparison: &'a VariantComparison) -> LessonRunsView<'a> {
+        let to_view = |run: &VariantRun| {
+            let variant = lesson_file.model.variant(run.setup.variant).expect("the variant belongs to this lesson");
+            let evidence = run.observed.evidence.iter().map(Chart::from_table).collect();
+            let requests = RequestSpanTable::from_requests(&run.observed.timelines);
+            VariantRunView {
+                name: variant.name,
+                what: lesson_file.model.describe_variant(variant),
+                naive: variant.naive,
+                evidence,
+                lives: requests,
+            }
         };
-        let until_s = compared.runs.iter().map(|run| run.observed.simulated_s).fold(0.0, f64::max);
-        let variants = compared.runs.iter().map(shown).collect();
-        Runs { claims: &compared.claims, variants, until_us: (until_s * 1e6) as u64 }
+        let until_s = comparison.runs.iter().map(|run| run.observed.simulated_s).fold(0.0, f64::max);
+        let variants = comparison.runs.iter().map(to_view).collect();
+        LessonRunsView { claims: &comparison.claims, variants, until_us: (until_s * 1e6) as u64 }
     }
 }

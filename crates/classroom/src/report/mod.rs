@@ -1,13 +1,17 @@
-//! The view models of lessons and cases, which the terminal, the playground and the static pages all render.
+//! View models of lessons and case studies, shared by the terminal, the playground and the static pages.
 //!
-//! * [`lesson`]: a lesson before and after an answer. [`case`]: a case as far as it is solved. [`drawn`]: tables as charts.
-//! * [`page`]: a lesson's runs as one HTML file. [`text`]: claims, tables and choices in 80 columns.
-//! * [`answer`]: the file that a student hands in. `class`: what a class handed in, as one HTML file.
+//! * [`lesson`]: a lesson before and after an answer.
+//! * [`case`]: a case study in progress.
+//! * [`chart`]: tables converted to charts.
+//! * [`page`]: a lesson's results as a standalone HTML page.
+//! * [`text`]: claims, tables and choices as 80-column text.
+//! * [`submission`]: the file that a student submits.
+//! * `class`: a class's submissions as a standalone HTML page.
 
-pub mod answer;
 pub mod case;
+pub mod chart;
 pub(crate) mod class;
-pub mod drawn;
 pub mod lesson;
 pub mod page;
+pub mod submission;
 pub mod text;

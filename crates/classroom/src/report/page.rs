@@ -1,61 +1,65 @@
-//! A story's comparison as one HTML file: predictions beside measurements, the load over time, and every request's life.
+//! Renders a lesson's results as a standalone HTML page: predictions and measurements, the load over time, and the
+//! timeline of every request.
 //!
-//! As the page of runs ([`schism::report::page`]): no server, no request, a policy that allows its own script and style by
-//! their hashes and nothing else; a function of the runs alone.
+//! Like the HTML viewer ([`run_grader::report::page`]), the page makes no network requests and depends only on the
+//! runs. Its content security policy allows only its own script and style, by hash.
 
-use super::lesson::Runs;
-use super::text::{details, paragraphs};
-use crate::stories::{Comparison, StoryFile};
-use schism::report::page::data::packed_text;
-use schism_viewer::page::{MODULES, WATERFALL_CSS, classic, escaped, policy_of};
+use super::lesson::LessonRunsView;
+use super::text::{format_details, paragraphs};
+use crate::lessons::{LessonFile, VariantComparison};
+use schism::report::html::viewer_data::compress_to_base64;
+use schism_viewer::page::{SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, escape_html, to_classic_script};
 
-const HTML: &str = include_str!("story.html");
-const CSS: [&str; 3] = [include_str!("story.css"), WATERFALL_CSS, include_str!("drawn.css")];
-/// The modules of the page of runs that this page needs, too.
-const SHARED: [&str; 3] = ["decode.mjs", "elements.mjs", "waterfall.mjs"];
-/// Its own modules, each after those that it imports.
-const OWN: [&str; 3] = [include_str!("bars.mjs"), include_str!("life.mjs"), include_str!("story.mjs")];
+const HTML: &str = include_str!("lesson_report.html");
+const CSS: [&str; 3] = [include_str!("lesson_report.css"), WATERFALL_CSS, include_str!("charts.css")];
+/// The HTML viewer's modules that this page reuses.
+const VIEWER_MODULES: [&str; 3] = ["decode.mjs", "elements.mjs", "waterfall.mjs"];
+/// This page's own modules, in dependency order.
+const PAGE_MODULES: [&str; 3] =
+    [include_str!("evidence_charts.mjs"), include_str!("request_chart.mjs"), include_str!("lesson_report.mjs")];
 
-/// The page of a story's comparison; `command` shows it again.
+/// Renders `comparison` as an HTML page. `command` is the command that reproduces it.
 ///
 /// # Panics
-/// Never: what was measured is plain data.
-pub fn page(story: &StoryFile, compared: &Comparison, command: &str) -> String {
-    let data =
-        packed_text(&serde_json::to_string(&Runs::new(story, compared)).expect("what was measured is plain data"));
-    let shared = MODULES.iter().filter(|(name, _)| SHARED.contains(name)).map(|(_, module)| *module);
-    let script = format!("\"use strict\";\n{}", shared.chain(OWN).map(classic).collect::<String>());
+/// Panics if `comparison` contains a variant that the lesson does not have.
+pub fn render_lesson_report(lesson_file: &LessonFile, comparison: &VariantComparison, command: &str) -> String {
+    let data = compress_to_base64(
+        &serde_json::to_string(&LessonRunsView::new(lesson_file, comparison)).expect("the runs serialize to JSON"),
+    );
+    let shared = SCRIPT_MODULES.iter().filter(|(name, _)| VIEWER_MODULES.contains(name)).map(|(_, module)| *module);
+    let script = format!("\"use strict\";\n{}", shared.chain(PAGE_MODULES).map(to_classic_script).collect::<String>());
     let style = CSS.concat();
-    let title = format!("{}, seed {}: {}", story.name, compared.seed, story.title);
-    // Text from a story is inserted last: it must not be searched for placeholders.
-    HTML.replacen("{{policy}}", &policy_of(&script, &style), 1)
+    let title = format!("{}, seed {}: {}", lesson_file.name, comparison.seed, lesson_file.title);
+    // Insert lesson text last, so that it is not searched for placeholders.
+    HTML.replacen("{{policy}}", &content_security_policy(&script, &style), 1)
         .replacen("{{style}}", &style, 1)
         .replacen("{{script}}", &script, 1)
         .replacen("{{data}}", &data, 1)
-        .replacen("{{title}}", &escaped(&title), 1)
-        .replacen("{{text}}", &escaped_lines(&details(story, compared)), 1)
-        .replacen("{{strip}}", &strip(story, compared, command), 1)
+        .replacen("{{title}}", &escape_html(&title), 1)
+        .replacen("{{text}}", &escaped_lines(&format_details(lesson_file, comparison)), 1)
+        .replacen("{{strip}}", &render_header(lesson_file, comparison, command), 1)
 }
 
-/// Text of several lines: each is escaped by itself, since a line's end is a control character.
+/// Escapes `text` line by line, because `escape_html` also escapes newlines.
 fn escaped_lines(text: &str) -> String {
-    text.lines().map(|line| escaped(line) + "\n").collect()
+    text.lines().map(|line| escape_html(line) + "\n").collect()
 }
 
-fn strip(story: &StoryFile, compared: &Comparison, command: &str) -> String {
-    let hold = compared.claims.iter().filter(|claim| claim.holds).count();
-    let tone = if compared.holds() { "verdict" } else { "verdict bad" };
-    let setting = paragraphs(&story.lesson.setting).into_iter().map(|text| format!("<p>{}</p>", escaped(&text)));
+fn render_header(lesson_file: &LessonFile, comparison: &VariantComparison, command: &str) -> String {
+    let holding = comparison.claims.iter().filter(|claim| claim.holds).count();
+    let tone = if comparison.all_claims_hold() { "verdict" } else { "verdict bad" };
+    let setting =
+        paragraphs(&lesson_file.lesson.background).into_iter().map(|text| format!("<p>{}</p>", escape_html(&text)));
     format!(
-        "<h1>{}</h1><p class=\"{tone}\">{hold} of {} claims hold</p>\
-         <p class=\"faint\">{}, seed {}, digest {}. Made by <code>{}</code></p>\
-         <details><summary>The story</summary>{}</details>",
-        escaped(&story.title),
-        compared.claims.len(),
-        escaped(&story.name),
-        compared.seed,
-        compared.digest(),
-        escaped(command),
+        "<h1>{}</h1><p class=\"{tone}\">{holding} of {} claims hold</p>\
+         <p class=\"faint\">{}, seed {}, digest {}. Generated by <code>{}</code></p>\
+         <details><summary>Background</summary>{}</details>",
+        escape_html(&lesson_file.title),
+        comparison.claims.len(),
+        escape_html(&lesson_file.name),
+        comparison.seed,
+        comparison.digest(),
+        escape_html(command),
         setting.collect::<String>(),
     )
 }
@@ -63,31 +67,31 @@ fn strip(story: &StoryFile, compared: &Comparison, command: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stories::{compare, find};
+    use crate::lessons::{compare, find_lesson};
 
-    fn made(title: &str) -> String {
-        let mut story = find("retry-storm").unwrap();
-        story.title = title.into();
-        let compared = compare(&*story.model, story.model.variants().iter().take(2), 7).unwrap();
-        page(&story, &compared, "cargo classroom lesson retry-storm --seed 7 --reveal")
+    fn render(title: &str) -> String {
+        let mut lesson_file = find_lesson("retry-storm").unwrap();
+        lesson_file.title = title.into();
+        let comparison = compare_variants(&*lesson_file.model, lesson_file.model.variants().iter().take(2), 7).unwrap();
+        render_lesson_report(&lesson_file, &comparison, "cargo classroom lesson retry-storm --seed 7 --reveal")
     }
 
     #[test]
-    fn the_page_is_whole_and_asks_nobody_and_is_a_function_of_the_runs() {
-        let page = made("A stall");
-        assert!(!page.contains("{{"), "a placeholder was left");
-        for outside in ["http://", "https://", "src=", "@import", "url("] {
-            assert!(!page.replace("http://www.w3.org/2000/svg", "").contains(outside), "{outside}");
+    fn page_is_self_contained_and_deterministic() {
+        let page = render("A stall");
+        assert!(!page.contains("{{"), "a placeholder was not replaced");
+        for external in ["http://", "https://", "src=", "@import", "url("] {
+            assert!(!page.replace("http://www.w3.org/2000/svg", "").contains(external), "{external}");
         }
         assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")));
-        assert_eq!(page, made("A stall"));
+        assert_eq!(page, render("A stall"));
     }
 
     #[test]
-    fn the_policy_allows_what_is_in_the_page_and_nothing_else() {
-        let page = made("</script><b>&\"{{data}}");
+    fn policy_allows_only_embedded_script_and_style() {
+        let page = render("</script><b>&\"{{data}}");
         let between = |from: &str, to: &str| page.split_once(from).unwrap().1.split_once(to).unwrap().0;
-        let policy = policy_of(between("<script>", "</script>"), between("<style>", "</style>"));
+        let policy = content_security_policy(between("<script>", "</script>"), between("<style>", "</style>"));
         assert!(page.contains(&format!("content=\"{policy}\"")) && !policy.contains("unsafe"));
         assert!(page.contains("&lt;/script&gt;&lt;b&gt;&amp;&quot;{{data}}") && !page.contains("</script><b>"));
         assert!(!HTML.contains(" style=") && !HTML.contains(" onclick="));

@@ -1,32 +1,35 @@
-//! TCP by smoltcp, a stack in user space, over simulated datagrams: what a program's sockets do when its packets are lost.
+//! A user-space TCP stack (smoltcp) over simulated datagrams, which shows how sockets behave under packet loss.
 //!
-//! [`Host::connect`] gives streams that cannot fail by themselves. Here every segment is a packet of its own on the same
-//! links: a connection is opened by a handshake, refused, reset, sent again, timed out and remembered, each as smoltcp's
-//! state machine decides. All of it is in the process: a process that is killed takes its connections along as a machine
-//! without power does, and the next one knows nothing of them.
+//! The streams of [`Host::connect`] never fail on their own. Here, every segment is a separate packet on the same
+//! links, and smoltcp's state machine handles handshakes, refusals, resets, retransmissions, timeouts and TIME-WAIT.
+//! All state is in the process, so a crash loses its connections as a power loss would, and the restarted process knows
+//! nothing about them.
 //!
-//! Settings are a kernel's, with Linux's names ([`settings`]). What smoltcp lacks is in [`stack`]: ports, both queues of a
-//! listening port, limits of retransmission, and the length of TIME-WAIT. Its retransmission time-out is RFC 6298's, with
-//! a minimum of one second ([`RTO`]); it has no congestion control. Not modelled: SYN cookies, a time-out of FIN-WAIT-2.
+//! The [`settings`] correspond to Linux's. [`stack`] adds what smoltcp lacks: ephemeral ports, the SYN and accept
+//! queues, retransmission limits, and the duration of TIME-WAIT. The retransmission timeout follows RFC 6298, with a
+//! minimum of one second ([`RTO`]). Congestion control, SYN cookies and the FIN-WAIT-2 timeout are not modelled.
 //!
-//! * [`segment`]: the header of a segment. `machine`: one connection. [`stack`]: all of a host. [`record`]: what happened.
-//! * [`Tcp`]: a host's stack as tasks use it.
+//! * [`segment`]: segment headers.
+//! * `state_machine`: one connection.
+//! * [`stack`]: all connections of a host.
+//! * [`events`]: errors, events and counters.
+//! * [`TcpHandle`]: the asynchronous interface to a host's stack.
 
-mod machine;
-pub(crate) mod record;
+pub(crate) mod events;
 pub(crate) mod segment;
 pub(crate) mod settings;
 pub(crate) mod stack;
+mod state_machine;
 
-pub(crate) use machine::State;
-pub(crate) use record::Failure;
-pub(crate) use settings::Settings;
+pub(crate) use events::TcpError;
+pub(crate) use settings::TcpSettings;
+pub(crate) use state_machine::State;
 
-use record::Id;
-use schism::host::address::{address, host_at};
+use events::SocketId;
+use schism::host::address::{host_address, host_at_address};
 use schism::host::{Host, datagram};
 use schism::trace::HostId;
-use stack::Stack;
+use stack::TcpStack;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -34,61 +37,61 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// The port on which packets are carried: TCP's number among the protocols of IP.
-const PROTOCOL: u16 = 6;
+/// The datagram port that carries the packets. The value is TCP's IP protocol number.
+const CARRIER_PORT: u16 = 6;
 
-/// The first retransmission time-out, and the smallest (RFC 6298, 2.1 and 2.4; smoltcp's `RTTE_INITIAL_RTO` and
-/// `RTTE_MIN_RTO`). It doubles with each try.
+/// The initial and minimum retransmission timeout (RFC 6298, sections 2.1 and 2.4; smoltcp's `RTTE_INITIAL_RTO` and
+/// `RTTE_MIN_RTO`). It doubles with each retransmission.
 pub(crate) const RTO: Duration = Duration::from_secs(1);
 
-/// How long an acknowledgement waits for something to be sent along with it (smoltcp's `ACK_DELAY_DEFAULT`).
+/// The delayed-ACK timeout (smoltcp's `ACK_DELAY_DEFAULT`).
 pub(crate) const ACK_DELAY: Duration = Duration::from_millis(10);
 
-/// After how many acknowledgements of the same byte a segment is sent again without a time-out (RFC 5681, 3.2).
+/// The number of duplicate ACKs that triggers a fast retransmit (RFC 5681, section 3.2).
 pub(crate) const DUPLICATE_ACKS: u32 = 3;
 
-/// The TCP of one process. Cheap to clone.
+/// A cheaply cloneable handle to a process's TCP stack.
 #[derive(Clone)]
-pub(crate) struct Tcp {
+pub(crate) struct TcpHandle {
     shared: Rc<Shared>,
 }
 
 struct Shared {
     host: Host,
-    wire: datagram::Socket,
-    stack: RefCell<Stack>,
-    /// Something is to be done earlier than before.
-    earlier: Notify,
-    /// A connection may be waiting to be accepted.
+    socket: datagram::DatagramSocket,
+    stack: RefCell<TcpStack>,
+    /// Notified when the next timer moves to an earlier time.
+    timer_changed: Notify,
+    /// Notified when a connection may be ready to accept.
     incoming: Notify,
-    /// The connections that a program holds.
-    held: RefCell<BTreeMap<Id, Rc<Notify>>>,
+    /// The wake-up signal of each connection that the application holds.
+    held: RefCell<BTreeMap<SocketId, Rc<Notify>>>,
 }
 
-impl Tcp {
+impl TcpHandle {
     /// Starts the stack of a process.
     ///
     /// # Errors
-    /// If the process has one already.
-    pub(crate) fn start(host: &Host, settings: Settings) -> io::Result<Tcp> {
+    /// Returns an error if the process already has a stack.
+    pub(crate) fn start(host: &Host, settings: TcpSettings) -> io::Result<TcpHandle> {
         let shared = Shared {
             host: host.clone(),
-            wire: host.datagrams(Some(PROTOCOL))?,
-            stack: RefCell::new(Stack::new(address(host.id()), settings, host.random())),
-            earlier: Notify::new(),
+            socket: host.bind_datagram_socket(Some(CARRIER_PORT))?,
+            stack: RefCell::new(TcpStack::new(host_address(host.id()), settings, host.random())),
+            timer_changed: Notify::new(),
             incoming: Notify::new(),
             held: RefCell::default(),
         };
-        let tcp = Tcp { shared: Rc::new(shared) };
+        let tcp = TcpHandle { shared: Rc::new(shared) };
         host.spawn(tcp.clone().run());
         Ok(tcp)
     }
 
-    /// Receives packets and does what is due, for as long as the process lives.
+    /// Processes packets and timers until the process exits.
     async fn run(self) {
-        let Shared { host, wire, earlier, .. } = &*self.shared;
+        let Shared { host, socket, timer_changed, .. } = &*self.shared;
         loop {
-            let next_ns = self.shared.stack.borrow().next_ns();
+            let next_ns = self.shared.stack.borrow().next_timer_ns();
             let due = async {
                 match next_ns {
                     Some(at_ns) => host.sleep(Duration::from_nanos(at_ns.saturating_sub(host.now_ns()))).await,
@@ -97,35 +100,35 @@ impl Tcp {
             };
             tokio::select! {
                 biased;
-                datagram = wire.receive() => self.with(|stack, now_ns| stack.receive(now_ns, &datagram.bytes)),
-                () = earlier.notified() => {}
-                () = due => self.with(Stack::poll),
+                datagram = socket.receive() => self.with_stack(|stack, now_ns| stack.receive(now_ns, &datagram.bytes)),
+                () = timer_changed.notified() => {}
+                () = due => self.with_stack(TcpStack::poll),
             }
         }
     }
 
-    /// Looks at or changes the stack, sends what it has to send, and wakes who waits for it.
-    pub(crate) fn with<T>(&self, change: impl FnOnce(&mut Stack, u64) -> T) -> T {
-        let Shared { host, wire, stack, earlier, incoming, held } = &*self.shared;
+    /// Runs `f` on the stack, then sends the resulting packets and wakes the affected tasks.
+    pub(crate) fn with_stack<T>(&self, f: impl FnOnce(&mut TcpStack, u64) -> T) -> T {
+        let Shared { host, socket, stack, timer_changed, incoming, held } = &*self.shared;
         let (result, outgoing, changed, is_earlier) = {
             let mut stack = stack.borrow_mut();
-            let before_ns = stack.next_ns();
-            let result = change(&mut stack, host.now_ns());
-            let after_ns = stack.next_ns();
+            let before_ns = stack.next_timer_ns();
+            let result = f(&mut stack, host.now_ns());
+            let after_ns = stack.next_timer_ns();
             let is_earlier = after_ns.is_some_and(|at_ns| before_ns.is_none_or(|before_ns| at_ns < before_ns));
             (result, stack.take_outgoing(), stack.take_changed(), is_earlier)
         };
         for (to, packet) in outgoing {
-            wire.send(&packet, (host_at(to), PROTOCOL));
+            socket.send(&packet, (host_at_address(to), CARRIER_PORT));
         }
         if is_earlier {
-            earlier.notify_one();
+            timer_changed.notify_one();
         }
         self.wake(held, incoming, &changed);
         result
     }
 
-    fn wake(&self, held: &RefCell<BTreeMap<Id, Rc<Notify>>>, incoming: &Notify, changed: &BTreeSet<Id>) {
+    fn wake(&self, held: &RefCell<BTreeMap<SocketId, Rc<Notify>>>, incoming: &Notify, changed: &BTreeSet<SocketId>) {
         let held = held.borrow();
         for id in changed {
             match held.get(id) {
@@ -135,50 +138,50 @@ impl Tcp {
         }
     }
 
-    fn hold(&self, id: Id) -> Stream {
+    fn hold(&self, id: SocketId) -> TcpStream {
         let changed = Rc::<Notify>::default();
         self.shared.held.borrow_mut().insert(id, changed.clone());
-        Stream { tcp: self.clone(), id, changed }
+        TcpStream { tcp: self.clone(), id, changed }
     }
 
     /// Opens a connection to a port of a host.
     ///
     /// # Errors
-    /// If it is refused, the host does not answer, or no port is free.
-    pub(crate) async fn connect(&self, to: HostId, port: u16) -> Result<Stream, Failure> {
-        let stream = self.begin(to, port)?;
-        stream.opened().await?;
+    /// Returns an error if the connection is refused or times out, or if no ephemeral port is free.
+    pub(crate) async fn connect(&self, to: HostId, port: u16) -> Result<TcpStream, TcpError> {
+        let stream = self.start_connect(to, port)?;
+        stream.established().await?;
         Ok(stream)
     }
 
-    /// Begins to open a connection.
+    /// Starts opening a connection without waiting for the handshake.
     ///
     /// # Errors
-    /// If no port is free.
-    pub(crate) fn begin(&self, to: HostId, port: u16) -> Result<Stream, Failure> {
-        let id = self.with(|stack, now_ns| stack.connect(now_ns, (address(to), port)))?;
+    /// Returns an error if no ephemeral port is free.
+    pub(crate) fn start_connect(&self, to: HostId, port: u16) -> Result<TcpStream, TcpError> {
+        let id = self.with_stack(|stack, now_ns| stack.connect(now_ns, (host_address(to), port)))?;
         Ok(self.hold(id))
     }
 
-    /// Listens at a port.
-    pub(crate) fn listen(&self, port: u16) -> Listener {
-        self.with(|stack, _| stack.listen(port));
-        Listener { tcp: self.clone(), port }
+    /// Listens on a port.
+    pub(crate) fn listen(&self, port: u16) -> TcpListener {
+        self.with_stack(|stack, _| stack.listen(port));
+        TcpListener { tcp: self.clone(), port }
     }
 }
 
-/// A port at which connections are accepted.
-pub(crate) struct Listener {
-    tcp: Tcp,
+/// A listening socket.
+pub(crate) struct TcpListener {
+    tcp: TcpHandle,
     port: u16,
 }
 
-impl Listener {
-    /// The next connection.
-    pub(crate) async fn accept(&self) -> Stream {
+impl TcpListener {
+    /// Accepts the next connection.
+    pub(crate) async fn accept(&self) -> TcpStream {
         loop {
             let incoming = self.tcp.shared.incoming.notified();
-            if let Some(id) = self.tcp.with(|stack, _| stack.accept(self.port)) {
+            if let Some(id) = self.tcp.with_stack(|stack, _| stack.accept(self.port)) {
                 return self.tcp.hold(id);
             }
             incoming.await;
@@ -186,78 +189,78 @@ impl Listener {
     }
 }
 
-/// A program's end of a connection. Dropped, it is closed in order.
-pub(crate) struct Stream {
-    tcp: Tcp,
-    id: Id,
+/// The application's end of a connection. Dropping it closes the connection gracefully.
+pub(crate) struct TcpStream {
+    tcp: TcpHandle,
+    id: SocketId,
     changed: Rc<Notify>,
 }
 
-impl Stream {
-    /// Names it in the stack's record.
-    pub(crate) fn id(&self) -> Id {
+impl TcpStream {
+    /// Returns the ID under which the stack logs this connection.
+    pub(crate) fn id(&self) -> SocketId {
         self.id
     }
 
-    /// The port of the side that opened it: the same at both ends.
+    /// Returns the client's port, which identifies the connection at both ends.
     pub(crate) fn client_port(&self) -> u16 {
         self.tcp.shared.stack.borrow().client_port(self.id)
     }
 
-    async fn until<T>(&self, mut ask: impl FnMut(&mut Stack, u64) -> Option<T>) -> T {
+    async fn wait_until<T>(&self, mut poll: impl FnMut(&mut TcpStack, u64) -> Option<T>) -> T {
         loop {
             let changed = self.changed.notified();
-            if let Some(found) = self.tcp.with(&mut ask) {
-                return found;
+            if let Some(result) = self.tcp.with_stack(&mut poll) {
+                return result;
             }
             changed.await;
         }
     }
 
-    /// Waits until it is open.
+    /// Waits for the handshake to complete.
     ///
     /// # Errors
-    /// If it is refused, or the host does not answer.
-    pub(crate) async fn opened(&self) -> Result<(), Failure> {
-        self.until(|stack, _| stack.opened(self.id)).await
+    /// Returns an error if the connection is refused or times out.
+    pub(crate) async fn established(&self) -> Result<(), TcpError> {
+        self.wait_until(|stack, _| stack.handshake_result(self.id)).await
     }
 
-    /// What has arrived; no bytes at the end of what the other end sends.
+    /// Reads the available data. An empty result means end of stream.
     ///
     /// # Errors
-    /// If the connection was reset or timed out.
-    pub(crate) async fn read(&self) -> Result<Vec<u8>, Failure> {
-        self.until(|stack, now_ns| stack.read(now_ns, self.id)).await
+    /// Returns an error if the connection was reset or timed out.
+    pub(crate) async fn read(&self) -> Result<Vec<u8>, TcpError> {
+        self.wait_until(|stack, now_ns| stack.read(now_ns, self.id)).await
     }
 
-    /// Hands all bytes to the stack. That it took them does not mean that they arrive.
+    /// Writes all bytes to the send buffer. Success does not mean that they were delivered.
     ///
     /// # Errors
-    /// If the connection is over, or closed at this end.
-    pub(crate) async fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
+    /// Returns an error if the connection has failed or was closed locally.
+    pub(crate) async fn write(&self, bytes: &[u8]) -> Result<(), TcpError> {
         let mut rest = bytes;
         while !rest.is_empty() {
-            let count = self.until(|stack, now_ns| stack.write(now_ns, self.id, rest)).await?;
+            let count = self.wait_until(|stack, now_ns| stack.write(now_ns, self.id, rest)).await?;
             rest = &rest[count..];
         }
         Ok(())
     }
 
-    /// Throws the connection away: the other end is sent a reset.
+    /// Aborts the connection and sends a reset to the peer.
     pub(crate) fn abort(&self) {
-        self.tcp.with(|stack, now_ns| stack.abort(now_ns, self.id));
+        self.tcp.with_stack(|stack, now_ns| stack.abort(now_ns, self.id));
     }
 }
 
-impl Drop for Stream {
+impl Drop for TcpStream {
     fn drop(&mut self) {
         let host = &self.tcp.shared.host;
-        // A machine without power closes nothing.
+        // A crashed host does not close its connections.
         if host.fabric().is_down(host.id()) {
             return;
         }
         self.tcp.shared.held.borrow_mut().remove(&self.id);
-        self.tcp.with(|stack, now_ns| stack.release(now_ns, self.id));
+        self.tcp.with_stack(|stack, now_ns| stack.release(now_ns, self.id));
     }
 }
 

@@ -1,36 +1,36 @@
-//! What a TCP segment says, read from the IP packet that carries it.
+//! Parses TCP segment headers from IP packets.
 
 use smoltcp::wire::{Ipv4Packet, TcpPacket, TcpSeqNumber};
 use std::fmt;
 use std::net::Ipv4Addr;
 
 /// An address and a port.
-pub(crate) type Endpoint = (Ipv4Addr, u16);
+pub(crate) type TcpEndpoint = (Ipv4Addr, u16);
 
-/// The header of a segment, and how many bytes follow it.
+/// The header and payload length of a TCP segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Segment {
-    /// Who sent it.
-    pub from: Endpoint,
-    /// Whom it is for.
-    pub to: Endpoint,
-    /// It opens a connection.
+    /// The source address and port.
+    pub from: TcpEndpoint,
+    /// The destination address and port.
+    pub to: TcpEndpoint,
+    /// The SYN flag, which opens a connection.
     pub syn: bool,
-    /// Its sender sends nothing more.
+    /// The FIN flag: the sender has no more data.
     pub fin: bool,
-    /// There is no such connection, or no longer.
+    /// The RST flag: the connection does not exist or was aborted.
     pub rst: bool,
-    /// What its sender has received.
+    /// The acknowledgement number, if the ACK flag is set.
     pub ack: Option<TcpSeqNumber>,
-    /// The place of its first byte.
+    /// The sequence number.
     pub seq: TcpSeqNumber,
-    /// How many bytes it carries.
+    /// The payload length in bytes.
     pub bytes: usize,
 }
 
 impl Segment {
-    /// Reads an IP packet; `None` if it carries no TCP segment.
-    pub(crate) fn read(packet: &[u8]) -> Option<Segment> {
+    /// Parses an IP packet, or returns `None` if it does not carry a TCP segment.
+    pub(crate) fn parse(packet: &[u8]) -> Option<Segment> {
         let ip = Ipv4Packet::new_checked(packet).ok()?;
         let tcp = TcpPacket::new_checked(ip.payload()).ok()?;
         Some(Segment {
@@ -45,12 +45,12 @@ impl Segment {
         })
     }
 
-    /// Whether it asks for a new connection.
-    pub(crate) fn opens(&self) -> bool {
+    /// Returns whether this is a SYN without an ACK.
+    pub(crate) fn is_initial_syn(&self) -> bool {
         self.syn && self.ack.is_none()
     }
 
-    /// Whether its sender waits for an acknowledgement of it, and sends it again without one.
+    /// Returns whether the segment is retransmitted until it is acknowledged.
     pub(crate) fn must_be_acknowledged(&self) -> bool {
         self.syn || self.fin || self.bytes > 0
     }
@@ -60,16 +60,16 @@ impl fmt::Display for Segment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_bare = !self.syn && !self.fin && !self.rst && self.bytes == 0;
         let flags = [(self.syn, "SYN"), (self.fin, "FIN"), (self.rst, "RST")];
-        let mut words: Vec<String> =
+        let mut parts: Vec<String> =
             flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name.to_string()).collect();
         if self.ack.is_some() && (self.syn || is_bare) {
-            words.push("ACK".into());
+            parts.push("ACK".into());
         }
         match self.bytes {
             0 => {}
-            1 => words.push("1 byte".into()),
-            bytes => words.push(format!("{bytes} bytes")),
+            1 => parts.push("1 byte".into()),
+            bytes => parts.push(format!("{bytes} bytes")),
         }
-        f.write_str(&words.join(" "))
+        f.write_str(&parts.join(" "))
     }
 }

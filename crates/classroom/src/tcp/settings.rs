@@ -1,39 +1,39 @@
-//! The settings of a host's TCP.
+//! The settings of a host's TCP stack.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// A kernel's settings, with Linux's names and defaults.
+/// Kernel TCP settings. Each corresponds to a Linux setting and has its default value.
 #[derive(Debug, Clone)]
-pub(crate) struct Settings {
-    /// How often an unanswered SYN is sent again (`tcp_syn_retries`).
+pub(crate) struct TcpSettings {
+    /// The maximum number of SYN retransmissions (`tcp_syn_retries`).
     pub syn_retries: u32,
-    /// How often an unanswered SYN ACK is sent again (`tcp_synack_retries`).
+    /// The maximum number of SYN-ACK retransmissions (`tcp_synack_retries`).
     pub syn_ack_retries: u32,
-    /// How often anything else is sent again (`tcp_retries2`).
+    /// The maximum number of retransmissions of any other segment (`tcp_retries2`).
     pub retries: u32,
-    /// How long the side that closed first remembers a connection (`TCP_TIMEWAIT_LEN`).
+    /// The duration of TIME-WAIT (`TCP_TIMEWAIT_LEN`).
     pub time_wait: Duration,
-    /// How many connections of a port may be half open (`tcp_max_syn_backlog`); a SYN beyond is dropped.
+    /// The maximum number of half-open connections per port (`tcp_max_syn_backlog`). Further SYNs are dropped.
     pub syn_backlog: usize,
-    /// How many open connections of a port may wait to be accepted (`somaxconn`, the argument of `listen`).
+    /// The maximum number of connections per port that wait to be accepted (`somaxconn`, the argument of `listen`).
     pub accept_backlog: usize,
-    /// The ports for connections to elsewhere (`ip_local_port_range`).
+    /// The ephemeral port range (`ip_local_port_range`).
     pub ports: RangeInclusive<u16>,
-    /// Every so often an idle connection is probed (`SO_KEEPALIVE`), and ended after so many unanswered probes
-    /// (`tcp_keepalive_probes`).
+    /// The interval between keep-alive probes (`SO_KEEPALIVE`), and the number of unanswered probes after which the
+    /// connection is aborted (`tcp_keepalive_probes`).
     pub keep_alive: Option<(Duration, u32)>,
-    /// Whether small pieces are sent at once (`TCP_NODELAY`).
+    /// Whether Nagle's algorithm is disabled (`TCP_NODELAY`).
     pub no_delay: bool,
-    /// Bytes that may wait to be read, and to be acknowledged (`SO_RCVBUF`, `SO_SNDBUF`).
+    /// The size of the receive buffer and of the send buffer, in bytes (`SO_RCVBUF`, `SO_SNDBUF`).
     pub buffer: usize,
-    /// Whether [`Stack::log`](super::stack::Stack::log) is kept.
+    /// Whether events are recorded in the stack's log.
     pub is_logged: bool,
 }
 
-impl Default for Settings {
-    fn default() -> Settings {
-        Settings {
+impl Default for TcpSettings {
+    fn default() -> TcpSettings {
+        TcpSettings {
             syn_retries: 6,
             syn_ack_retries: 5,
             retries: 15,

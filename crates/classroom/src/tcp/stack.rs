@@ -1,59 +1,59 @@
-//! The TCP of one host: finds a segment's connection, and keeps what a kernel keeps beside the state machines: ports,
-//! the two queues of a listening port, and connections in TIME-WAIT.
+//! The TCP stack of one host. It demultiplexes segments and keeps the kernel state outside the state machines:
+//! ephemeral ports, the SYN and accept queues, and connections in TIME-WAIT.
 //!
-//! Nothing here knows a simulator or a task: it is given the time and packets, and returns packets.
+//! The stack is sans-I/O: it takes the time and incoming packets, and returns outgoing packets.
 
-use super::machine::{Limits, Machine, Options, State};
-use super::record::{Counts, Entry, Event, Failure, Id};
-use super::segment::{Endpoint, Segment};
-use super::settings::Settings;
+use super::events::{DropCounters, SocketId, TcpError, TcpEvent, TcpLogEntry};
+use super::segment::{Segment, TcpEndpoint};
+use super::settings::TcpSettings;
+use super::state_machine::{RetryLimits, SocketOptions, State, TcpStateMachine};
 use schism::rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
 
 struct Connection {
-    machine: Machine,
+    machine: TcpStateMachine,
     local_port: u16,
-    remote: Endpoint,
-    /// It came in at a listening port.
+    remote: TcpEndpoint,
+    /// Whether the connection was opened passively.
     is_incoming: bool,
-    /// The program has let go of it.
+    /// Whether the application has released the connection.
     is_orphan: bool,
     state: State,
-    failure: Option<Failure>,
+    failure: Option<TcpError>,
     timer_ns: Option<u64>,
 }
 
 #[derive(Default)]
-struct Port {
+struct ListenQueues {
     half_open: usize,
-    open: VecDeque<Id>,
+    accept_queue: VecDeque<SocketId>,
 }
 
-/// The TCP of one host.
-pub(crate) struct Stack {
+/// The TCP stack of one host.
+pub(crate) struct TcpStack {
     address: Ipv4Addr,
-    settings: Settings,
+    settings: TcpSettings,
     seed: u64,
-    next_id: Id,
+    next_id: SocketId,
     next_port: u16,
-    connections: BTreeMap<Id, Connection>,
-    pairs: BTreeMap<(u16, Endpoint), Id>,
-    /// How many ports lead to each endpoint.
-    used: BTreeMap<Endpoint, usize>,
-    listening: BTreeMap<u16, Port>,
-    refusing: Machine,
-    timers: BTreeSet<(u64, Id)>,
+    connections: BTreeMap<SocketId, Connection>,
+    pairs: BTreeMap<(u16, TcpEndpoint), SocketId>,
+    /// The number of ephemeral ports in use for each remote endpoint.
+    ports_in_use: BTreeMap<TcpEndpoint, usize>,
+    listening: BTreeMap<u16, ListenQueues>,
+    reset_responder: TcpStateMachine,
+    timers: BTreeSet<(u64, SocketId)>,
     outgoing: Vec<(Ipv4Addr, Vec<u8>)>,
-    changed: BTreeSet<Id>,
-    counts: Counts,
-    log: Vec<Entry>,
+    changed: BTreeSet<SocketId>,
+    counters: DropCounters,
+    log: Vec<TcpLogEntry>,
 }
 
-impl Stack {
-    /// A stack without connections.
-    pub(crate) fn new(address: Ipv4Addr, settings: Settings, seed: u64) -> Stack {
-        Stack {
+impl TcpStack {
+    /// Creates a stack without connections.
+    pub(crate) fn new(address: Ipv4Addr, settings: TcpSettings, seed: u64) -> TcpStack {
+        TcpStack {
             address,
             seed,
             next_id: 1,
@@ -61,67 +61,67 @@ impl Stack {
             settings,
             connections: BTreeMap::new(),
             pairs: BTreeMap::new(),
-            used: BTreeMap::new(),
+            ports_in_use: BTreeMap::new(),
             listening: BTreeMap::new(),
-            refusing: Machine::without_socket(address, seed),
+            reset_responder: TcpStateMachine::without_socket(address, seed),
             timers: BTreeSet::new(),
             outgoing: Vec::new(),
             changed: BTreeSet::new(),
-            counts: Counts::default(),
+            counters: DropCounters::default(),
             log: Vec::new(),
         }
     }
 
-    /// What it has counted.
-    pub(crate) fn counts(&self) -> Counts {
-        self.counts
+    /// Returns the drop counters.
+    pub(crate) fn counters(&self) -> DropCounters {
+        self.counters
     }
 
-    /// What happened to its connections, if its settings say that this is kept.
-    pub(crate) fn log(&self) -> &[Entry] {
+    /// Returns the event log, which is empty unless the settings enable it.
+    pub(crate) fn log(&self) -> &[TcpLogEntry] {
         &self.log
     }
 
-    /// How many connections are in this state, as `netstat` counts them.
-    pub(crate) fn in_state(&self, state: State) -> usize {
+    /// Counts the connections in the given state, as `netstat` would.
+    pub(crate) fn count_in_state(&self, state: State) -> usize {
         self.pairs.values().filter(|id| self.connections[*id].state == state).count()
     }
 
-    /// How many connections of a listening port are half open, and how many are open and wait to be accepted.
-    pub(crate) fn queues(&self, port: u16) -> (usize, usize) {
-        self.listening.get(&port).map_or((0, 0), |port| (port.half_open, port.open.len()))
+    /// Returns the lengths of a listening port's SYN queue and accept queue.
+    pub(crate) fn queue_lengths(&self, port: u16) -> (usize, usize) {
+        self.listening.get(&port).map_or((0, 0), |port| (port.half_open, port.accept_queue.len()))
     }
 
-    /// Connections to this port are accepted from now on.
+    /// Starts listening on a port.
     pub(crate) fn listen(&mut self, port: u16) {
         self.listening.entry(port).or_default();
     }
 
-    /// The connection that has waited longest to be accepted.
-    pub(crate) fn accept(&mut self, port: u16) -> Option<Id> {
-        self.listening.get_mut(&port)?.open.pop_front()
+    /// Removes and returns the oldest connection in the port's accept queue.
+    pub(crate) fn accept(&mut self, port: u16) -> Option<SocketId> {
+        self.listening.get_mut(&port)?.accept_queue.pop_front()
     }
 
-    /// Begins to open a connection.
+    /// Starts opening a connection.
     ///
     /// # Errors
-    /// If no port is free.
-    pub(crate) fn connect(&mut self, now_ns: u64, remote: Endpoint) -> Result<Id, Failure> {
-        let Some(port) = self.free_port(remote) else {
-            return Err(Failure::NoPort);
+    /// Returns an error if no ephemeral port is free.
+    pub(crate) fn connect(&mut self, now_ns: u64, remote: TcpEndpoint) -> Result<SocketId, TcpError> {
+        let Some(port) = self.allocate_port(remote) else {
+            return Err(TcpError::NoPort);
         };
-        let (id, seed) = self.next();
-        let machine = Machine::connecting((self.address, port), remote, seed, &self.options());
+        let (id, seed) = self.next_id_and_seed();
+        let machine = TcpStateMachine::connecting((self.address, port), remote, seed, &self.options());
         self.insert(id, machine, port, remote, false);
-        *self.used.entry(remote).or_default() += 1;
-        self.settle(now_ns, id, None);
+        *self.ports_in_use.entry(remote).or_default() += 1;
+        self.sync_state(now_ns, id, None);
         self.poll_one(now_ns, id);
         Ok(id)
     }
 
-    fn free_port(&mut self, remote: Endpoint) -> Option<u16> {
+    fn allocate_port(&mut self, remote: TcpEndpoint) -> Option<u16> {
         let (first, last) = self.settings.ports.clone().into_inner();
-        if self.used.get(&remote).copied().unwrap_or_default() >= self.settings.ports.len() {
+        if self.ports_in_use.get(&remote).copied().unwrap_or_default() >= self.settings.ports.len() {
             return None;
         }
         let mut ports = (self.next_port..=last).chain(first..self.next_port);
@@ -130,21 +130,28 @@ impl Stack {
         Some(port)
     }
 
-    fn next(&mut self) -> (Id, u64) {
+    fn next_id_and_seed(&mut self) -> (SocketId, u64) {
         let id = self.next_id;
         self.next_id += 1;
         (id, rng::hash(self.seed, &[id]))
     }
 
-    fn options(&self) -> Options {
-        Options {
+    fn options(&self) -> SocketOptions {
+        SocketOptions {
             buffer: self.settings.buffer,
             no_delay: self.settings.no_delay,
-            keep_alive: self.settings.keep_alive.map(|(every, _)| every),
+            keep_alive: self.settings.keep_alive.map(|(interval, _)| interval),
         }
     }
 
-    fn insert(&mut self, id: Id, machine: Machine, local_port: u16, remote: Endpoint, is_incoming: bool) {
+    fn insert(
+        &mut self,
+        id: SocketId,
+        machine: TcpStateMachine,
+        local_port: u16,
+        remote: TcpEndpoint,
+        is_incoming: bool,
+    ) {
         let state = if is_incoming { State::Listen } else { State::Closed };
         let connection = Connection {
             machine,
@@ -160,82 +167,82 @@ impl Stack {
         self.pairs.insert((local_port, remote), id);
     }
 
-    /// Takes a packet.
+    /// Processes an incoming packet.
     pub(crate) fn receive(&mut self, now_ns: u64, packet: &[u8]) {
-        let Some(segment) = Segment::read(packet) else { return };
+        let Some(segment) = Segment::parse(packet) else { return };
         let pair = (segment.to.1, segment.from);
         if let Some(id) = self.pairs.get(&pair).copied() {
-            // As Linux does with time stamps (RFC 6191): what is remembered of the old connection makes way.
-            if !(segment.opens() && self.connections[&id].state == State::TimeWait) {
-                return self.hand_over(now_ns, id, &segment, packet);
+            // A new SYN replaces a connection in TIME-WAIT, as on Linux with timestamps (RFC 6191).
+            if !(segment.is_initial_syn() && self.connections[&id].state == State::TimeWait) {
+                return self.deliver(now_ns, id, &segment, packet);
             }
             self.remove(now_ns, id);
         }
-        let Some(port) = self.listening.get(&segment.to.1).filter(|_| segment.opens()) else {
-            let sent = self.refusing.receive(now_ns, &segment, packet);
+        let Some(port) = self.listening.get(&segment.to.1).filter(|_| segment.is_initial_syn()) else {
+            let sent = self.reset_responder.receive(now_ns, &segment, packet);
             return sent.into_iter().for_each(|packet| self.send_packet(segment.from.0, packet));
         };
-        if port.open.len() >= self.settings.accept_backlog {
-            self.counts.accept_queue_full += 1;
+        if port.accept_queue.len() >= self.settings.accept_backlog {
+            self.counters.accept_queue_full += 1;
         } else if port.half_open >= self.settings.syn_backlog {
-            self.counts.syn_queue_full += 1;
+            self.counters.syn_queue_full += 1;
         } else {
-            let (id, seed) = self.next();
-            let machine = Machine::listening(self.address, segment.to.1, seed, &self.options());
+            let (id, seed) = self.next_id_and_seed();
+            let machine = TcpStateMachine::listening(self.address, segment.to.1, seed, &self.options());
             self.insert(id, machine, segment.to.1, segment.from, true);
-            self.hand_over(now_ns, id, &segment, packet);
+            self.deliver(now_ns, id, &segment, packet);
         }
     }
 
-    /// Gives a connection a packet.
-    fn hand_over(&mut self, now_ns: u64, id: Id, segment: &Segment, packet: &[u8]) {
+    /// Delivers a packet to a connection.
+    fn deliver(&mut self, now_ns: u64, id: SocketId, segment: &Segment, packet: &[u8]) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let is_half_open = connection.state == State::SynReceived && connection.is_incoming;
-        if is_half_open && !segment.rst && self.queues(segment.to.1).1 >= self.settings.accept_backlog {
-            // As Linux does: the other end's last ACK is ignored, and the SYN ACK will be sent again.
-            self.counts.accept_queue_full += 1;
+        if is_half_open && !segment.rst && self.queue_lengths(segment.to.1).1 >= self.settings.accept_backlog {
+            // As on Linux, ignore the final ACK. The SYN-ACK will be retransmitted.
+            self.counters.accept_queue_full += 1;
             return;
         }
-        self.note(now_ns, id, Event::Received(*segment));
+        self.log_event(now_ns, id, TcpEvent::Received(*segment));
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let sent = connection.machine.receive(now_ns, segment, packet);
-        self.settle(now_ns, id, Some(segment));
+        self.sync_state(now_ns, id, Some(segment));
         self.send_all(now_ns, id, sent);
     }
 
-    /// Does what is due.
+    /// Processes the expired timers.
     pub(crate) fn poll(&mut self, now_ns: u64) {
         while let Some((_, id)) = self.timers.first().filter(|(at_ns, _)| *at_ns <= now_ns).copied() {
             self.timers.pop_first();
             let Some(connection) = self.connections.get_mut(&id) else { continue };
             connection.timer_ns = None;
             if connection.state == State::TimeWait {
-                self.end(now_ns, id, None);
+                self.terminate(now_ns, id, None);
             } else {
                 self.poll_one(now_ns, id);
             }
         }
     }
 
-    fn poll_one(&mut self, now_ns: u64, id: Id) {
+    fn poll_one(&mut self, now_ns: u64, id: SocketId) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let sent = connection.machine.poll(now_ns);
-        self.settle(now_ns, id, None);
+        self.sync_state(now_ns, id, None);
         self.send_all(now_ns, id, sent);
     }
 
-    /// When [`Stack::poll`] next has something to do.
-    pub(crate) fn next_ns(&self) -> Option<u64> {
+    /// Returns the time at which [`TcpStack::poll`] must next be called.
+    pub(crate) fn next_timer_ns(&self) -> Option<u64> {
         self.timers.first().map(|(at_ns, _)| *at_ns)
     }
 
-    /// What is to be carried to other hosts.
+    /// Takes the packets that are waiting to be sent.
     pub(crate) fn take_outgoing(&mut self) -> Vec<(Ipv4Addr, Vec<u8>)> {
         std::mem::take(&mut self.outgoing)
     }
 
-    /// The connections to which something happened.
-    pub(crate) fn take_changed(&mut self) -> BTreeSet<Id> {
+    /// Takes the IDs of the connections that have changed.
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<SocketId> {
         std::mem::take(&mut self.changed)
     }
 
@@ -243,38 +250,38 @@ impl Stack {
         self.outgoing.push((to, packet));
     }
 
-    /// Sends what a machine wants to send, unless it was sent too often; then the connection ends, and the other end is
-    /// not told: it has not answered anyway.
-    fn send_all(&mut self, now_ns: u64, id: Id, packets: Vec<Vec<u8>>) {
+    /// Sends a connection's packets. If one exceeds the retry limit, the connection times out without a reset, because
+    /// the peer is not responding.
+    fn send_all(&mut self, now_ns: u64, id: SocketId, packets: Vec<Vec<u8>>) {
         for packet in packets {
-            let Some(segment) = Segment::read(&packet) else { continue };
+            let Some(segment) = Segment::parse(&packet) else { continue };
             let limits = self.limits(id);
             if let Some(connection) = self.connections.get_mut(&id)
-                && connection.machine.is_sent_too_often(&segment, &limits)
+                && connection.machine.exceeds_retry_limit(&segment, &limits)
             {
-                return self.end(now_ns, id, Some(Failure::TimedOut));
+                return self.terminate(now_ns, id, Some(TcpError::TimedOut));
             }
-            self.note(now_ns, id, Event::Sent(segment));
+            self.log_event(now_ns, id, TcpEvent::Sent(segment));
             self.send_packet(segment.to.0, packet);
         }
         self.set_timer(now_ns, id);
     }
 
-    fn limits(&self, id: Id) -> Limits {
+    fn limits(&self, id: SocketId) -> RetryLimits {
         let retries = match self.connections.get(&id).map(|connection| connection.state) {
             Some(State::SynSent) => self.settings.syn_retries,
             Some(State::SynReceived) => self.settings.syn_ack_retries,
             _ => self.settings.retries,
         };
-        Limits { retries, probes: self.settings.keep_alive.map_or(u32::MAX, |(_, probes)| probes) }
+        RetryLimits { retries, probes: self.settings.keep_alive.map_or(u32::MAX, |(_, probes)| probes) }
     }
 
-    fn set_timer(&mut self, now_ns: u64, id: Id) {
+    fn set_timer(&mut self, now_ns: u64, id: SocketId) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         if connection.state == State::TimeWait || connection.failure.is_some() {
             return;
         }
-        let next_ns = connection.machine.next_ns(now_ns);
+        let next_ns = connection.machine.next_timer_ns(now_ns);
         if connection.timer_ns == next_ns {
             return;
         }
@@ -284,94 +291,94 @@ impl Stack {
         self.timers.extend(next_ns.map(|next_ns| (next_ns, id)));
     }
 
-    /// Takes note of a state that may have changed.
-    fn settle(&mut self, now_ns: u64, id: Id, received: Option<&Segment>) {
+    /// Updates the queues, timers and log after a possible state transition.
+    fn sync_state(&mut self, now_ns: u64, id: SocketId, received: Option<&Segment>) {
         self.changed.insert(id);
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let (was, is) = (connection.state, connection.machine.state());
-        if was == is {
+        let (old_state, new_state) = (connection.state, connection.machine.state());
+        if old_state == new_state {
             return;
         }
-        connection.state = is;
+        connection.state = new_state;
         if connection.is_incoming {
             let port = self.listening.entry(connection.local_port).or_default();
-            port.half_open += usize::from(is == State::SynReceived);
-            port.half_open -= usize::from(was == State::SynReceived);
-            if was == State::SynReceived {
-                match is {
-                    State::Established | State::CloseWait => port.open.push_back(id),
-                    // It was never a program's.
+            port.half_open += usize::from(new_state == State::SynReceived);
+            port.half_open -= usize::from(old_state == State::SynReceived);
+            if old_state == State::SynReceived {
+                match new_state {
+                    State::Established | State::CloseWait => port.accept_queue.push_back(id),
+                    // The application never accepted the connection.
                     _ => connection.is_orphan = true,
                 }
             }
         }
-        match is {
+        match new_state {
             State::TimeWait => {
                 let until_ns = now_ns + self.settings.time_wait.as_nanos() as u64;
                 if let Some(old_ns) = connection.timer_ns.replace(until_ns) {
                     self.timers.remove(&(old_ns, id));
                 }
                 self.timers.insert((until_ns, id));
-                self.note(now_ns, id, Event::Became(is));
+                self.log_event(now_ns, id, TcpEvent::StateChanged(new_state));
             }
-            // A half-open connection that is reset listens again.
+            // smoltcp returns a half-open connection to LISTEN when it is reset.
             State::Closed | State::Listen => {
-                let failure = match (was, received.is_some_and(|segment| segment.rst)) {
-                    (State::SynSent, true) => Some(Failure::Refused),
-                    (_, true) => Some(Failure::Reset),
+                let failure = match (old_state, received.is_some_and(|segment| segment.rst)) {
+                    (State::SynSent, true) => Some(TcpError::Refused),
+                    (_, true) => Some(TcpError::Reset),
                     _ => None,
                 };
-                self.end(now_ns, id, failure);
+                self.terminate(now_ns, id, failure);
             }
-            _ => self.note(now_ns, id, Event::Became(is)),
+            _ => self.log_event(now_ns, id, TcpEvent::StateChanged(new_state)),
         }
     }
 
-    /// The connection is over. Its program, if it still holds it, may read what has arrived.
-    fn end(&mut self, now_ns: u64, id: Id, failure: Option<Failure>) {
+    /// Terminates a connection. If the application still holds it, buffered data remains readable.
+    fn terminate(&mut self, now_ns: u64, id: SocketId, failure: Option<TcpError>) {
         self.changed.insert(id);
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let was_half_open = connection.is_incoming && connection.state == State::SynReceived;
         connection.state = State::Closed;
-        connection.failure = failure.or(connection.failure).or(Some(Failure::Closed));
+        connection.failure = failure.or(connection.failure).or(Some(TcpError::Closed));
         if let Some(old_ns) = connection.timer_ns.take() {
             self.timers.remove(&(old_ns, id));
         }
         let (port, remote) = (connection.local_port, connection.remote);
         let (is_incoming, is_orphan) = (connection.is_incoming, connection.is_orphan);
         if self.pairs.remove(&(port, remote)).is_some() {
-            if !is_incoming && let Some(used) = self.used.get_mut(&remote) {
+            if !is_incoming && let Some(used) = self.ports_in_use.get_mut(&remote) {
                 *used -= 1;
             }
             if let Some(port) = self.listening.get_mut(&port).filter(|_| was_half_open) {
                 port.half_open -= 1;
             }
-            failure.into_iter().for_each(|failure| self.note(now_ns, id, Event::Failed(failure)));
-            self.note(now_ns, id, Event::Became(State::Closed));
+            failure.into_iter().for_each(|failure| self.log_event(now_ns, id, TcpEvent::Failed(failure)));
+            self.log_event(now_ns, id, TcpEvent::StateChanged(State::Closed));
         }
         if is_orphan || was_half_open {
             self.connections.remove(&id);
         }
     }
 
-    fn remove(&mut self, now_ns: u64, id: Id) {
-        self.end(now_ns, id, None);
+    fn remove(&mut self, now_ns: u64, id: SocketId) {
+        self.terminate(now_ns, id, None);
     }
 
-    fn note(&mut self, at_ns: u64, id: Id, event: Event) {
+    fn log_event(&mut self, at_ns: u64, id: SocketId, event: TcpEvent) {
         if self.settings.is_logged {
-            self.log.push(Entry { at_ns, id, event });
+            self.log.push(TcpLogEntry { at_ns, id, event });
         }
     }
 
-    /// The state of a connection.
+    /// Returns the state of a connection.
     #[cfg(test)]
-    pub(crate) fn state(&self, id: Id) -> State {
+    pub(crate) fn state(&self, id: SocketId) -> State {
         self.connections.get(&id).map_or(State::Closed, |connection| connection.state)
     }
 
-    /// The port of the side that opened a connection; 0 once it is gone.
-    pub(crate) fn client_port(&self, id: Id) -> u16 {
+    /// Returns the client's port of a connection, or 0 if the connection no longer exists.
+    pub(crate) fn client_port(&self, id: SocketId) -> u16 {
         let port = |connection: &Connection| match connection.is_incoming {
             true => connection.remote.1,
             false => connection.local_port,
@@ -379,8 +386,8 @@ impl Stack {
         self.connections.get(&id).map_or(0, port)
     }
 
-    /// Whether a connection is open, or why it is not; `None` while it is being opened.
-    pub(crate) fn opened(&self, id: Id) -> Option<Result<(), Failure>> {
+    /// Returns the result of a connection's handshake, or `None` while it is in progress.
+    pub(crate) fn handshake_result(&self, id: SocketId) -> Option<Result<(), TcpError>> {
         let connection = self.connections.get(&id)?;
         match (connection.state, connection.failure) {
             (State::SynSent | State::SynReceived, _) => None,
@@ -389,20 +396,20 @@ impl Stack {
         }
     }
 
-    /// What has arrived: bytes, or no bytes at the end of what the other end sent. `None`: nothing yet.
-    pub(crate) fn read(&mut self, now_ns: u64, id: Id) -> Option<Result<Vec<u8>, Failure>> {
-        let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(Failure::Closed)) };
+    /// Reads the available data. An empty result means end of stream, and `None` that no data has arrived yet.
+    pub(crate) fn read(&mut self, now_ns: u64, id: SocketId) -> Option<Result<Vec<u8>, TcpError>> {
+        let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(TcpError::Closed)) };
         let socket = connection.machine.socket();
         if socket.recv_queue() > 0 {
             let mut bytes = vec![0; socket.recv_queue()];
             let count = socket.recv_slice(&mut bytes).unwrap_or_default();
             bytes.truncate(count);
-            // There is room again, of which the other end may have to be told.
+            // The receive window has grown, so a window update may be due.
             self.poll_one(now_ns, id);
             return Some(Ok(bytes));
         }
         match (connection.state, connection.failure) {
-            (_, Some(failure @ (Failure::Reset | Failure::TimedOut | Failure::Refused))) => Some(Err(failure)),
+            (_, Some(failure @ (TcpError::Reset | TcpError::TimedOut | TcpError::Refused))) => Some(Err(failure)),
             (State::CloseWait | State::LastAck | State::Closing | State::TimeWait | State::Closed, _) => {
                 Some(Ok(Vec::new()))
             }
@@ -410,9 +417,9 @@ impl Stack {
         }
     }
 
-    /// Takes as many bytes as there is room for; `None` if there is none now.
-    pub(crate) fn write(&mut self, now_ns: u64, id: Id, bytes: &[u8]) -> Option<Result<usize, Failure>> {
-        let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(Failure::Closed)) };
+    /// Writes as many bytes as fit into the send buffer, or returns `None` if it is full.
+    pub(crate) fn write(&mut self, now_ns: u64, id: SocketId, bytes: &[u8]) -> Option<Result<usize, TcpError>> {
+        let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(TcpError::Closed)) };
         if let Some(failure) = connection.failure {
             return Some(Err(failure));
         }
@@ -422,36 +429,36 @@ impl Stack {
                 self.poll_one(now_ns, id);
                 Some(Ok(count))
             }
-            Err(_) => Some(Err(Failure::Closed)),
+            Err(_) => Some(Err(TcpError::Closed)),
         }
     }
 
-    /// Sends nothing more on a connection.
-    pub(crate) fn close(&mut self, now_ns: u64, id: Id) {
+    /// Closes the sending direction of a connection.
+    pub(crate) fn close(&mut self, now_ns: u64, id: SocketId) {
         if let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.failure.is_none()) {
             connection.machine.socket().close();
             self.poll_one(now_ns, id);
         }
     }
 
-    /// Throws a connection away: the other end is told by a reset, and nothing is remembered.
-    pub(crate) fn abort(&mut self, now_ns: u64, id: Id) {
+    /// Aborts a connection with a reset, skipping TIME-WAIT.
+    pub(crate) fn abort(&mut self, now_ns: u64, id: SocketId) {
         if let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.failure.is_none()) {
             connection.machine.socket().abort();
             self.poll_one(now_ns, id);
         }
     }
 
-    /// The program lets go of a connection: it is closed, and goes on without it.
-    pub(crate) fn release(&mut self, now_ns: u64, id: Id) {
+    /// Releases the application's handle. The connection is closed gracefully in the background.
+    pub(crate) fn release(&mut self, now_ns: u64, id: SocketId) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         connection.is_orphan = true;
         match connection.state {
             State::Closed => {
                 self.connections.remove(&id);
             }
-            // Linux sends nothing here, smoltcp a reset.
-            State::SynSent => self.end(now_ns, id, None),
+            // smoltcp would send a reset here, but Linux sends nothing.
+            State::SynSent => self.terminate(now_ns, id, None),
             _ => self.close(now_ns, id),
         }
     }

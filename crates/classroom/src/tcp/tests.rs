@@ -1,9 +1,9 @@
-//! Two stacks and a wire between them, without a simulator.
+//! Tests of two TCP stacks joined by a lossy link, without the simulator.
 
-use super::record::{Event, Failure, Id};
+use super::events::{SocketId, TcpError, TcpEvent};
 use super::segment::Segment;
-use super::stack::Stack;
-use super::{DUPLICATE_ACKS, RTO, Settings, State};
+use super::stack::TcpStack;
+use super::{DUPLICATE_ACKS, RTO, State, TcpSettings};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -11,58 +11,58 @@ use std::time::Duration;
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 const SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 2);
 const PORT: u16 = 80;
-/// One way.
+/// The one-way delay.
 const LATENCY_NS: u64 = 20 * MS;
 const MS: u64 = 1_000_000;
 const S: u64 = 1000 * MS;
 
-type Loses = Box<dyn FnMut(u64, &Segment) -> bool>;
+type DropFilter = Box<dyn FnMut(u64, &Segment) -> bool>;
 
-/// A client, a server, and what is under way between them.
+/// A client, a server, and the packets in flight between them.
 struct Pair {
     now_ns: u64,
-    client: Stack,
-    server: Stack,
-    under_way: BTreeMap<(u64, u64), (Ipv4Addr, Vec<u8>)>,
+    client: TcpStack,
+    server: TcpStack,
+    in_flight: BTreeMap<(u64, u64), (Ipv4Addr, Vec<u8>)>,
     sent: u64,
-    /// Whether a segment is lost, by its time.
-    loses: Loses,
+    /// Decides from the time and the segment whether to drop it.
+    should_drop: DropFilter,
 }
 
 impl Pair {
-    fn new(change: impl Fn(&mut Settings)) -> Pair {
-        let mut settings = Settings { is_logged: true, ..Settings::default() };
+    fn new(change: impl Fn(&mut TcpSettings)) -> Pair {
+        let mut settings = TcpSettings { is_logged: true, ..TcpSettings::default() };
         change(&mut settings);
-        let mut server = Stack::new(SERVER, settings.clone(), 2);
+        let mut server = TcpStack::new(SERVER, settings.clone(), 2);
         server.listen(PORT);
-        let client = Stack::new(CLIENT, settings, 1);
-        Pair { now_ns: S, client, server, under_way: BTreeMap::new(), sent: 0, loses: Box::new(|_, _| false) }
+        let client = TcpStack::new(CLIENT, settings, 1);
+        Pair { now_ns: S, client, server, in_flight: BTreeMap::new(), sent: 0, should_drop: Box::new(|_, _| false) }
     }
 
-    fn losing(mut self, loses: impl FnMut(u64, &Segment) -> bool + 'static) -> Pair {
-        self.loses = Box::new(loses);
+    fn with_drops(mut self, should_drop: impl FnMut(u64, &Segment) -> bool + 'static) -> Pair {
+        self.should_drop = Box::new(should_drop);
         self
     }
 
     fn flush(&mut self) {
         for (to, packet) in [self.client.take_outgoing(), self.server.take_outgoing()].concat() {
-            if !(self.loses)(self.now_ns, &Segment::read(&packet).unwrap()) {
+            if !(self.should_drop)(self.now_ns, &Segment::parse(&packet).unwrap()) {
                 self.sent += 1;
-                self.under_way.insert((self.now_ns + LATENCY_NS, self.sent), (to, packet));
+                self.in_flight.insert((self.now_ns + LATENCY_NS, self.sent), (to, packet));
             }
         }
     }
 
-    /// Lets time pass.
+    /// Advances time by `span_ns`.
     fn run(&mut self, span_ns: u64) {
         let until_ns = self.now_ns + span_ns;
         self.flush();
         loop {
-            let arrives = self.under_way.keys().next().map(|(at_ns, _)| *at_ns);
-            let next = [arrives, self.client.next_ns(), self.server.next_ns()].into_iter().flatten().min();
+            let arrives = self.in_flight.keys().next().map(|(at_ns, _)| *at_ns);
+            let next = [arrives, self.client.next_timer_ns(), self.server.next_timer_ns()].into_iter().flatten().min();
             let Some(next_ns) = next.filter(|next_ns| *next_ns <= until_ns) else { break };
             self.now_ns = next_ns;
-            while let Some(first) = self.under_way.first_entry().filter(|first| first.key().0 <= next_ns) {
+            while let Some(first) = self.in_flight.first_entry().filter(|first| first.key().0 <= next_ns) {
                 let (to, packet) = first.remove();
                 let stack = if to == CLIENT { &mut self.client } else { &mut self.server };
                 stack.receive(next_ns, &packet);
@@ -75,199 +75,213 @@ impl Pair {
         self.now_ns = until_ns;
     }
 
-    fn connect(&mut self) -> Id {
+    fn connect(&mut self) -> SocketId {
         self.client.connect(self.now_ns, (SERVER, PORT)).unwrap()
     }
 
-    /// A connection, and its other end.
-    fn connected(&mut self) -> (Id, Id) {
+    /// Opens a connection and returns its IDs at the client and at the server.
+    fn connected(&mut self) -> (SocketId, SocketId) {
         let id = self.connect();
         self.run(3 * LATENCY_NS);
-        assert_eq!(self.client.opened(id), Some(Ok(())));
+        assert_eq!(self.client.handshake_result(id), Some(Ok(())));
         (id, self.server.accept(PORT).unwrap())
     }
 }
 
-fn states(stack: &Stack, of: Id) -> Vec<State> {
-    let became = stack.log().iter().filter(|entry| entry.id == of).filter_map(|entry| match entry.event {
-        Event::Became(state) => Some(state),
+fn states(stack: &TcpStack, id: SocketId) -> Vec<State> {
+    let became = stack.log().iter().filter(|entry| entry.id == id).filter_map(|entry| match entry.event {
+        TcpEvent::StateChanged(state) => Some(state),
         _ => None,
     });
     became.collect()
 }
 
-/// When a connection sent which segments, in milliseconds after the first.
-fn sent(stack: &Stack, of: Id) -> Vec<(u64, String)> {
-    let sent = stack.log().iter().filter(|entry| entry.id == of).filter_map(|entry| match entry.event {
-        Event::Sent(segment) => Some((entry.at_ns, segment.to_string())),
+/// Returns the segments that a connection sent, with their times in milliseconds after the first.
+fn sent(stack: &TcpStack, id: SocketId) -> Vec<(u64, String)> {
+    let sent = stack.log().iter().filter(|entry| entry.id == id).filter_map(|entry| match entry.event {
+        TcpEvent::Sent(segment) => Some((entry.at_ns, segment.to_string())),
         _ => None,
     });
     let sent: Vec<_> = sent.collect();
     let first_ns = sent[0].0;
-    sent.into_iter().map(|(at_ns, words)| ((at_ns - first_ns) / MS, words)).collect()
+    sent.into_iter().map(|(at_ns, description)| ((at_ns - first_ns) / MS, description)).collect()
 }
 
 #[test]
-fn a_connection_is_opened_used_and_closed_and_remembered_by_who_closed_first() {
+fn graceful_close_leaves_the_first_closer_in_time_wait() {
     let mut pair = Pair::new(|settings| settings.time_wait = Duration::from_secs(20));
-    let (near, far) = pair.connected();
-    assert_eq!(pair.client.write(pair.now_ns, near, b"hello"), Some(Ok(5)));
+    let (client_id, server_id) = pair.connected();
+    assert_eq!(pair.client.write(pair.now_ns, client_id, b"hello"), Some(Ok(5)));
     pair.run(LATENCY_NS);
-    assert_eq!(pair.server.read(pair.now_ns, far), Some(Ok(b"hello".to_vec())));
-    pair.client.close(pair.now_ns, near);
+    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"hello".to_vec())));
+    pair.client.close(pair.now_ns, client_id);
     pair.run(LATENCY_NS);
-    assert_eq!(pair.server.read(pair.now_ns, far), Some(Ok(Vec::new())), "the end");
-    assert_eq!(pair.server.write(pair.now_ns, far, b"bye"), Some(Ok(3)), "the other direction is still open");
-    pair.server.close(pair.now_ns, far);
+    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(Vec::new())), "expected end of stream");
+    assert_eq!(pair.server.write(pair.now_ns, server_id, b"bye"), Some(Ok(3)), "the other direction is still open");
+    pair.server.close(pair.now_ns, server_id);
     pair.run(4 * LATENCY_NS);
-    assert_eq!(pair.client.read(pair.now_ns, near), Some(Ok(b"bye".to_vec())));
-    assert_eq!((pair.client.in_state(State::TimeWait), pair.server.in_state(State::TimeWait)), (1, 0));
-    // Longer than smoltcp's own ten seconds.
+    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Ok(b"bye".to_vec())));
+    assert_eq!((pair.client.count_in_state(State::TimeWait), pair.server.count_in_state(State::TimeWait)), (1, 0));
+    // This is longer than smoltcp's built-in TIME-WAIT of ten seconds.
     pair.run(19 * S);
-    assert_eq!(pair.client.in_state(State::TimeWait), 1);
+    assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
     pair.run(2 * S);
-    assert_eq!(pair.client.in_state(State::TimeWait), 0);
+    assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
     use State::*;
-    assert_eq!(states(&pair.client, near), [SynSent, Established, FinWait1, FinWait2, TimeWait, Closed]);
-    assert_eq!(states(&pair.server, far), [SynReceived, Established, CloseWait, LastAck, Closed]);
+    assert_eq!(states(&pair.client, client_id), [SynSent, Established, FinWait1, FinWait2, TimeWait, Closed]);
+    assert_eq!(states(&pair.server, server_id), [SynReceived, Established, CloseWait, LastAck, Closed]);
 }
 
 #[test]
-fn silence_refusal_and_reset_are_different_failures_at_different_times() {
-    let mut pair = Pair::new(|settings| settings.syn_retries = 3).losing(|_, segment| segment.to.0 == SERVER);
+fn timeout_refusal_and_reset_are_distinct_errors() {
+    let mut pair = Pair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.0 == SERVER);
     let id = pair.connect();
     pair.run(15 * S - MS);
-    assert_eq!(pair.client.opened(id), None, "2^(r+1) - 1 times the time-out");
+    assert_eq!(pair.client.handshake_result(id), None, "the attempt must last (2^(r+1) - 1) RTO");
     pair.run(2 * MS);
-    assert_eq!(pair.client.opened(id), Some(Err(Failure::TimedOut)));
+    assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::TimedOut)));
     let syns = sent(&pair.client, id);
-    assert_eq!(syns, [0, 1, 3, 7].map(|n| (n * RTO.as_millis() as u64, "SYN".to_string())), "and nothing more");
+    assert_eq!(
+        syns,
+        [0, 1, 3, 7].map(|n| (n * RTO.as_millis() as u64, "SYN".to_string())),
+        "only the four SYNs must be sent"
+    );
 
     let mut pair = Pair::new(|_| {});
     let id = pair.client.connect(pair.now_ns, (SERVER, 81)).unwrap();
     pair.run(2 * LATENCY_NS);
-    assert_eq!(pair.client.opened(id), Some(Err(Failure::Refused)));
+    assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::Refused)));
 
-    let (near, far) = pair.connected();
-    pair.server.abort(pair.now_ns, far);
+    let (client_id, server_id) = pair.connected();
+    pair.server.abort(pair.now_ns, server_id);
     pair.run(LATENCY_NS);
-    assert_eq!(pair.client.read(pair.now_ns, near), Some(Err(Failure::Reset)));
-    assert_eq!((pair.client.in_state(State::TimeWait), pair.server.in_state(State::TimeWait)), (0, 0));
+    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::Reset)));
+    assert_eq!((pair.client.count_in_state(State::TimeWait), pair.server.count_in_state(State::TimeWait)), (0, 0));
 }
 
 #[test]
-fn a_machine_that_comes_back_knows_nothing_and_says_so_only_when_asked() {
+fn restarted_peer_resets_only_when_data_is_sent() {
     let mut pair = Pair::new(|_| {});
-    let (near, _) = pair.connected();
-    pair.server = Stack::new(SERVER, Settings::default(), 3);
+    let (client_id, _) = pair.connected();
+    pair.server = TcpStack::new(SERVER, TcpSettings::default(), 3);
     pair.server.listen(PORT);
     pair.run(3600 * S);
-    assert_eq!((pair.client.state(near), pair.client.read(pair.now_ns, near)), (State::Established, None), "half open");
-    pair.client.write(pair.now_ns, near, b"are you there?").unwrap().unwrap();
+    assert_eq!(
+        (pair.client.state(client_id), pair.client.read(pair.now_ns, client_id)),
+        (State::Established, None),
+        "the connection must be half-open"
+    );
+    pair.client.write(pair.now_ns, client_id, b"are you there?").unwrap().unwrap();
     pair.run(2 * LATENCY_NS);
-    assert_eq!(pair.client.read(pair.now_ns, near), Some(Err(Failure::Reset)));
-    assert_eq!(pair.client.write(pair.now_ns, near, b"?"), Some(Err(Failure::Reset)));
+    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::Reset)));
+    assert_eq!(pair.client.write(pair.now_ns, client_id, b"?"), Some(Err(TcpError::Reset)));
 }
 
 #[test]
-fn an_idle_connection_is_probed_until_probes_go_unanswered() {
-    let probing = |settings: &mut Settings| settings.keep_alive = Some((Duration::from_secs(5), 3));
-    let mut pair = Pair::new(probing).losing(|at_ns, _| at_ns > 60 * S);
-    let (near, _) = pair.connected();
+fn keep_alive_times_out_after_unanswered_probes() {
+    let probing = |settings: &mut TcpSettings| settings.keep_alive = Some((Duration::from_secs(5), 3));
+    let mut pair = Pair::new(probing).with_drops(|at_ns, _| at_ns > 60 * S);
+    let (client_id, _) = pair.connected();
     pair.run(50 * S);
-    assert_eq!(pair.client.state(near), State::Established);
-    // Three probes after the last that was answered, and a fourth that is not sent any more.
+    assert_eq!(pair.client.state(client_id), State::Established);
+    // Three probes go unanswered, and the connection times out when the fourth is due.
     pair.run(35 * S);
-    assert_eq!(pair.client.read(pair.now_ns, near), Some(Err(Failure::TimedOut)));
+    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::TimedOut)));
 }
 
 #[test]
-fn what_is_lost_is_sent_again_after_a_time_out_or_three_acknowledgements_of_the_same() {
+fn lost_segment_is_retransmitted_after_rto_or_three_duplicate_acks() {
     let mut lost = false;
     let mut pair =
-        Pair::new(|_| {}).losing(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
-    let (near, far) = pair.connected();
-    pair.client.write(pair.now_ns, near, b"x").unwrap().unwrap();
+        Pair::new(|_| {}).with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
+    let (client_id, server_id) = pair.connected();
+    pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
     pair.run(RTO.as_nanos() as u64 + LATENCY_NS - MS);
-    assert_eq!(pair.server.read(pair.now_ns, far), None);
+    assert_eq!(pair.server.read(pair.now_ns, server_id), None);
     pair.run(2 * MS);
-    assert_eq!(pair.server.read(pair.now_ns, far), Some(Ok(b"x".to_vec())));
+    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"x".to_vec())));
 
     let mut lost = false;
     let mut pair = Pair::new(|settings| settings.no_delay = true)
-        .losing(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
-    let (near, far) = pair.connected();
+        .with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
+    let (client_id, server_id) = pair.connected();
     for bytes in 1..=1 + DUPLICATE_ACKS as usize {
-        assert_eq!(pair.server.read(pair.now_ns, far), None, "the first byte holds up the others");
-        pair.client.write(pair.now_ns, near, &[b'y'; 4][..bytes]).unwrap().unwrap();
+        assert_eq!(pair.server.read(pair.now_ns, server_id), None, "the lost first byte must block the others");
+        pair.client.write(pair.now_ns, client_id, &[b'y'; 4][..bytes]).unwrap().unwrap();
         pair.run(MS);
     }
     pair.run(3 * LATENCY_NS);
-    assert_eq!(pair.server.read(pair.now_ns, far), Some(Ok(vec![b'y'; 10])));
+    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(vec![b'y'; 10])));
 }
 
 #[test]
-fn a_connection_whose_other_end_falls_silent_times_out_when_its_tries_are_used_up() {
-    let mut pair = Pair::new(|settings| settings.retries = 2).losing(|at_ns, _| at_ns > 10 * S);
-    let (near, _) = pair.connected();
+fn connection_times_out_when_retries_are_exhausted() {
+    let mut pair = Pair::new(|settings| settings.retries = 2).with_drops(|at_ns, _| at_ns > 10 * S);
+    let (client_id, _) = pair.connected();
     pair.run(10 * S);
-    pair.client.write(pair.now_ns, near, b"x").unwrap().unwrap();
+    pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
     pair.run(7 * S - MS);
-    assert_eq!(pair.client.state(near), State::Established);
+    assert_eq!(pair.client.state(client_id), State::Established);
     pair.run(2 * MS);
-    assert_eq!(pair.client.write(pair.now_ns, near, b"x"), Some(Err(Failure::TimedOut)));
+    assert_eq!(pair.client.write(pair.now_ns, client_id, b"x"), Some(Err(TcpError::TimedOut)));
 }
 
 #[test]
-fn both_queues_of_a_port_have_an_end() {
+fn syn_and_accept_queues_are_bounded() {
     let mut pair = Pair::new(|settings| settings.syn_backlog = 2);
     let ids = [(); 3].map(|()| pair.connect());
     pair.run(LATENCY_NS);
-    assert_eq!((pair.server.queues(PORT), pair.server.counts().syn_queue_full), ((2, 0), 1));
+    assert_eq!((pair.server.queue_lengths(PORT), pair.server.counters().syn_queue_full), ((2, 0), 1));
     pair.run(2 * LATENCY_NS);
-    assert_eq!(pair.server.queues(PORT), (0, 2));
+    assert_eq!(pair.server.queue_lengths(PORT), (0, 2));
     pair.run(S);
-    assert!(ids.iter().all(|id| pair.client.opened(*id) == Some(Ok(()))), "the third by its second SYN");
+    assert!(
+        ids.iter().all(|id| pair.client.handshake_result(*id) == Some(Ok(()))),
+        "the third must connect by retransmitting its SYN"
+    );
 
     let mut pair = Pair::new(|settings| settings.accept_backlog = 1);
     let ids = [(); 2].map(|()| pair.connect());
     pair.run(4 * LATENCY_NS);
-    assert_eq!((pair.server.queues(PORT), pair.server.counts().accept_queue_full), ((1, 1), 1));
-    assert!(ids.iter().all(|id| pair.client.opened(*id) == Some(Ok(()))), "the client cannot know");
+    assert_eq!((pair.server.queue_lengths(PORT), pair.server.counters().accept_queue_full), ((1, 1), 1));
+    assert!(
+        ids.iter().all(|id| pair.client.handshake_result(*id) == Some(Ok(()))),
+        "the client must not notice the full accept queue"
+    );
     pair.server.accept(PORT).unwrap();
     pair.run(2 * S);
-    assert_eq!(pair.server.queues(PORT), (0, 1), "by the second SYN ACK");
+    assert_eq!(pair.server.queue_lengths(PORT), (0, 1), "the retransmitted SYN-ACK must complete the handshake");
     pair.connect();
     pair.run(LATENCY_NS);
-    assert_eq!(pair.server.counts().accept_queue_full, 2, "a SYN is dropped at once");
+    assert_eq!(pair.server.counters().accept_queue_full, 2, "a SYN must be dropped while the accept queue is full");
 }
 
 #[test]
-fn ports_end_and_come_back_when_their_connections_are_forgotten() {
+fn ephemeral_ports_are_released_after_time_wait() {
     let mut pair = Pair::new(|settings| settings.ports = 50_000..=50_002);
     for _ in 0..3 {
-        let (near, far) = pair.connected();
-        pair.client.release(pair.now_ns, near);
+        let (client_id, server_id) = pair.connected();
+        pair.client.release(pair.now_ns, client_id);
         pair.run(LATENCY_NS);
-        pair.server.release(pair.now_ns, far);
+        pair.server.release(pair.now_ns, server_id);
         pair.run(4 * LATENCY_NS);
     }
-    assert_eq!(pair.client.in_state(State::TimeWait), 3);
-    assert_eq!(pair.client.connect(pair.now_ns, (SERVER, PORT)), Err(Failure::NoPort));
-    assert!(pair.client.connect(pair.now_ns, (SERVER, 81)).is_ok(), "a port leads to several places");
+    assert_eq!(pair.client.count_in_state(State::TimeWait), 3);
+    assert_eq!(pair.client.connect(pair.now_ns, (SERVER, PORT)), Err(TcpError::NoPort));
+    assert!(pair.client.connect(pair.now_ns, (SERVER, 81)).is_ok(), "a port can be reused for a different destination");
     pair.run(60 * S);
     assert!(pair.client.connect(pair.now_ns, (SERVER, PORT)).is_ok());
 }
 
 #[test]
-fn a_new_connection_takes_the_place_of_one_that_the_server_remembers() {
+fn new_syn_replaces_a_time_wait_connection() {
     let mut pair = Pair::new(|settings| settings.ports = 50_000..=50_000);
     for _ in 0..2 {
-        let (near, far) = pair.connected();
-        pair.server.release(pair.now_ns, far);
+        let (client_id, server_id) = pair.connected();
+        pair.server.release(pair.now_ns, server_id);
         pair.run(LATENCY_NS);
-        pair.client.release(pair.now_ns, near);
+        pair.client.release(pair.now_ns, client_id);
         pair.run(4 * LATENCY_NS);
-        assert_eq!((pair.client.in_state(State::TimeWait), pair.server.in_state(State::TimeWait)), (0, 1));
+        assert_eq!((pair.client.count_in_state(State::TimeWait), pair.server.count_in_state(State::TimeWait)), (0, 1));
     }
 }

@@ -1,12 +1,12 @@
-//! The log of a sweep: a file of JSON lines, to which each seed is written as soon as it is done.
+//! The log of a sweep: a JSON lines file to which each seed is written as soon as it finishes.
 //!
-//! The first line, of kind `log`, says what was swept and with which build. Then comes one line per seed, in any order:
-//! its `outcome`, or `no_outcome` and why there is none. Each line is written in one piece, so a sweep that is killed
-//! loses at most the line that it was writing; [`Log::read`] reports that and uses the rest. Several logs of the same
-//! sweep, one after the other in one file or read one by one, count as one log.
+//! The first line, of kind `log`, identifies the sweep and the build. It is followed by one line per seed, in any
+//! order: an `outcome`, or a `no_outcome` with a reason. Each line is written with a single call, so a sweep that is
+//! killed loses at most its last line; [`Log::read`] reports that and uses the rest. Several logs of the same sweep,
+//! whether concatenated or read one by one, count as one log.
 
-use schism::rng::seeds::{Seeds, Shard};
-use schism::run::{Outcome, Simulator};
+use schism::rng::seeds::{SeedRange, Shard};
+use schism::run::{RunOutcome, Simulator};
 use schism::scenario::Tolerance;
 use schism::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
@@ -14,21 +14,22 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
-/// The longest line in bytes. An outcome has a few thousand; a longer line is not from a log, and may have no end.
-pub(crate) const LONGEST_LINE: u64 = 16 << 20;
+/// The maximum line length in bytes. An outcome takes a few thousand, so a longer line is not from a log and may be
+/// endless.
+pub(crate) const MAX_LINE_BYTES: u64 = 16 << 20;
 
-/// What was swept.
+/// The first line of a log, which identifies the sweep.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Header {
+pub(crate) struct LogHeader {
     /// The scenario's name.
     pub scenario: String,
-    /// The scenario as it was named on the command line.
+    /// The scenario argument as given on the command line.
     pub argument: String,
-    /// Digest of the whole scenario, including faults, clients and expectations.
+    /// The digest of the entire scenario, including faults, clients and expectations.
     pub scenario_digest: Digest,
-    /// The system.
+    /// The system's name.
     pub system: String,
-    /// The simulator. A log that names none was written when `fast` was the only one.
+    /// The simulator. Logs without this field were written when `fast` was the only one.
     #[serde(default = "fast")]
     pub sim: Simulator,
     /// The known limitations that the scenario declares for the system.
@@ -36,16 +37,17 @@ pub(crate) struct Header {
     pub tolerate: Option<Tolerance>,
     /// The first seed.
     pub first_seed: u64,
-    /// How many seeds there are, from that one on.
+    /// The number of seeds, starting at `first_seed`.
     pub seeds: u64,
-    /// Budget of the search checker, in steps.
+    /// The search checker's step limit.
     pub check_steps: u64,
-    /// The executable: version and hash.
+    /// The version and hash of the executable.
     pub build: String,
-    /// The part of a sweep that several machines share, and the whole.
+    /// The shard that this log covers, if the sweep is sharded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub part: Option<Part>,
-    /// Whether time ends this sweep: then `seeds` is no more than its upper limit, and no seed after the last one is missing.
+    pub part: Option<ShardInfo>,
+    /// Whether the sweep is unbounded. If so, `seeds` is only an upper limit, and seeds after the last logged one do
+    /// not count as missing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_open: bool,
 }
@@ -54,29 +56,29 @@ fn fast() -> Simulator {
     Simulator::Fast
 }
 
-/// Which part of a sweep a log is, if several machines share it.
+/// One shard of a sweep, with the seed range of the entire sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Part {
-    /// Which of how many parts.
+pub(crate) struct ShardInfo {
+    /// The shard's index and the number of shards.
     pub shard: Shard,
     /// The first seed of the whole sweep.
     pub first_seed: u64,
-    /// How many seeds the whole sweep has.
+    /// The number of seeds in the entire sweep.
     pub seeds: u64,
 }
 
-impl Part {
-    /// The seeds of this part; `None` if there are more parts than seeds and it has none.
-    pub(super) fn seeds_of(&self) -> Option<Range<u64>> {
-        let whole = Seeds::new(self.first_seed, self.first_seed.saturating_add(self.seeds))?;
-        self.shard.part(whole).map(|seeds| seeds.iter())
+impl ShardInfo {
+    /// Returns the seeds of this shard, or `None` if it is empty because there are more shards than seeds.
+    pub(super) fn seed_range(&self) -> Option<Range<u64>> {
+        let all = SeedRange::new(self.first_seed, self.first_seed.saturating_add(self.seeds))?;
+        self.shard.select_seeds(all).map(|seeds| seeds.iter())
     }
 }
 
-impl Header {
-    /// Whether both are about the same runs, apart from the seeds and the place of the scenario's file.
-    pub(crate) fn is_same_sweep(&self, other: &Header) -> bool {
-        let runs = |header: &Header| Header {
+impl LogHeader {
+    /// Returns `true` if both headers describe the same sweep, ignoring the seeds and the scenario's path.
+    pub(crate) fn is_same_sweep(&self, other: &LogHeader) -> bool {
+        let runs = |header: &LogHeader| LogHeader {
             first_seed: 0,
             seeds: 0,
             argument: String::new(),
@@ -87,228 +89,228 @@ impl Header {
         runs(self) == runs(other)
     }
 
-    /// The seed after the last.
+    /// Returns the exclusive end of the seed range.
     pub(super) fn end(&self) -> u64 {
         self.first_seed.saturating_add(self.seeds)
     }
 
-    /// Whether a seed is one of this log's.
-    pub(super) fn holds(&self, seed: u64) -> bool {
+    /// Returns `true` if `seed` is in the seed range.
+    pub(super) fn contains(&self, seed: u64) -> bool {
         (self.first_seed..self.end()).contains(&seed)
     }
 }
 
-/// A seed that has no outcome.
+/// A seed that was aborted without an outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NoOutcome {
+pub(crate) struct AbortedSeed {
     /// The seed.
     pub seed: u64,
-    /// The kind of reason.
-    pub how: How,
-    /// Why, in words.
-    pub why: String,
+    /// The kind of abort.
+    pub cause: AbortReason,
+    /// A description of the abort.
+    pub reason: String,
 }
 
-/// Why a seed has no outcome.
+/// The reason why a seed has no outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum How {
-    /// The harness panicked, or refused to run it.
+pub(crate) enum AbortReason {
+    /// The harness panicked or refused to run the seed.
     Refused,
-    /// Its process died.
+    /// The worker process crashed.
     Died,
-    /// It overran the watchdog.
+    /// The seed exceeded its wall-clock timeout.
     Hung,
 }
 
-/// A line of the file.
+/// A line of a log.
 #[derive(Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-enum Line {
-    Log(Header),
-    Outcome(Box<Outcome>),
-    NoOutcome(NoOutcome),
+enum LogLine {
+    Log(LogHeader),
+    Outcome(Box<RunOutcome>),
+    NoOutcome(AbortedSeed),
 }
 
-/// What became of a seed.
+/// The logged result of one seed.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Entry {
-    /// It ran to its end.
-    Outcome(Box<Outcome>),
-    /// It did not.
-    NoOutcome(NoOutcome),
+pub(crate) enum SeedEntry {
+    /// The seed ran to completion.
+    Outcome(Box<RunOutcome>),
+    /// The seed was aborted.
+    NoOutcome(AbortedSeed),
 }
 
-/// A log as read: its seeds in order, whatever the order in which they were written.
+/// A parsed log, with its entries sorted by seed.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Log {
-    /// What was swept, by the headers; more than one if several logs were read.
-    pub headers: Vec<Header>,
-    /// The seeds.
-    pub entries: BTreeMap<u64, Entry>,
-    /// Seeds with two outcomes that differ: the runs are not deterministic.
+pub(crate) struct ParsedLog {
+    /// The headers. There is more than one if several logs were read.
+    pub headers: Vec<LogHeader>,
+    /// The entries, by seed.
+    pub entries: BTreeMap<u64, SeedEntry>,
+    /// The seeds that were logged with two different digests, which indicates nondeterminism.
     pub contradictions: Vec<u64>,
-    /// Lines, except for the last, that do not belong to a log: the disk was full, or another program wrote there.
+    /// The number of unparsable lines, not counting a truncated last one. A full disk or another writer can cause them.
     pub broken_lines: u64,
-    /// Whether the last line broke off: the sweep was killed while it wrote.
-    pub is_cut_off: bool,
+    /// Whether the last line is truncated, as when the sweep was killed while writing.
+    pub is_truncated: bool,
 }
 
-/// Why a file cannot be read as a log.
+/// An error from reading a sweep log.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogError {
-    /// It cannot be read at all.
+    /// The file cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It has no header.
-    #[error("no log of a sweep: its first line is not of kind `log`, as `schism sweep --out FILE` writes it")]
+    /// The file does not start with a header.
+    #[error("not a sweep log: expected a first line of kind `log`, as written by `schism sweep --out FILE`")]
     NoHeader,
     /// A line is longer than any that a sweep writes.
-    #[error("line {line} is longer than a line of a log may be ({} MiB)", LONGEST_LINE >> 20)]
+    #[error("line {line} exceeds the maximum length of {} MiB", MAX_LINE_BYTES >> 20)]
     LongLine {
-        /// Which line, from 1.
+        /// The line number, starting at 1.
         line: u64,
     },
-    /// It is about two different sweeps.
-    #[error("line {line} is of another sweep: another scenario, system, budget or build")]
-    Another {
-        /// Which line, from 1.
+    /// The logs belong to different sweeps.
+    #[error("line {line} belongs to another sweep: the scenario, system, budget or build differs")]
+    DifferentSweep {
+        /// The line number, starting at 1.
         line: u64,
     },
-    /// A seed is in no log that was begun: which others are missing cannot be said.
-    #[error("line {line}: seed {seed} is of a log whose first line is missing, the one of kind `log`")]
-    Unannounced {
-        /// Which line, from 1.
+    /// A seed is outside the range of every header, so the missing seeds cannot be determined.
+    #[error("line {line}: seed {seed} belongs to a log whose header line (of kind `log`) is missing")]
+    SeedWithoutHeader {
+        /// The line number, starting at 1.
         line: u64,
-        /// Its seed.
+        /// The seed on that line.
         seed: u64,
     },
 }
 
-impl Log {
-    /// Adds what a file holds.
+impl ParsedLog {
+    /// Adds the entries of a file.
     ///
     /// # Errors
-    /// See [`LogError`].
+    /// Returns an error if the file cannot be read or is not a log of the same sweep.
     pub(crate) fn read(&mut self, file: impl BufRead) -> Result<(), LogError> {
         self.read_lines(file, |_, _, _| {})
     }
 
-    /// As [`read`](Log::read), and hands on the line of every seed as it is written, with whether it is an outcome.
+    /// Like [`read`](Log::read), but also calls `each` with every seed, whether it has an outcome, and its raw line.
     pub(super) fn read_lines(
         &mut self,
         mut file: impl BufRead,
         mut each: impl FnMut(u64, bool, &str),
     ) -> Result<(), LogError> {
         let (mut bytes, mut number) = (Vec::new(), 0);
-        let begun = self.headers.len();
+        let first_header = self.headers.len();
         loop {
             bytes.clear();
-            let length = file.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut bytes)? as u64;
+            let length = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
             if length == 0 {
                 return if number == 0 { Err(LogError::NoHeader) } else { Ok(()) };
             }
             number += 1;
-            if length == LONGEST_LINE {
+            if length == MAX_LINE_BYTES {
                 return Err(if number == 1 { LogError::NoHeader } else { LogError::LongLine { line: number } });
             }
             match serde_json::from_slice(&bytes) {
-                Ok(Line::Log(header)) => {
+                Ok(LogLine::Log(header)) => {
                     if self.headers.first().is_some_and(|first| !first.is_same_sweep(&header)) {
-                        return Err(LogError::Another { line: number });
+                        return Err(LogError::DifferentSweep { line: number });
                     }
                     self.headers.push(header);
                 }
                 _ if number == 1 => return Err(LogError::NoHeader),
-                Ok(Line::Outcome(outcome)) => {
-                    let of = &self.headers[begun];
-                    if (&outcome.scenario, &outcome.system) != (&of.scenario, &of.system) {
-                        return Err(LogError::Another { line: number });
+                Ok(LogLine::Outcome(outcome)) => {
+                    let current = &self.headers[first_header];
+                    if (&outcome.scenario, &outcome.system) != (&current.scenario, &current.system) {
+                        return Err(LogError::DifferentSweep { line: number });
                     }
-                    self.announced(begun, outcome.seed, number)?;
+                    self.ensure_covered(first_header, outcome.seed, number)?;
                     each(outcome.seed, true, text(&bytes));
-                    self.add(outcome.seed, Entry::Outcome(outcome));
+                    self.add(outcome.seed, SeedEntry::Outcome(outcome));
                 }
-                Ok(Line::NoOutcome(none)) => {
-                    self.announced(begun, none.seed, number)?;
-                    each(none.seed, false, text(&bytes));
-                    self.add(none.seed, Entry::NoOutcome(none));
+                Ok(LogLine::NoOutcome(aborted)) => {
+                    self.ensure_covered(first_header, aborted.seed, number)?;
+                    each(aborted.seed, false, text(&bytes));
+                    self.add(aborted.seed, SeedEntry::NoOutcome(aborted));
                 }
                 Err(_) if bytes.ends_with(b"\n") => self.broken_lines += u64::from(bytes != b"\n"),
-                Err(_) => self.is_cut_off = true,
+                Err(_) => self.is_truncated = true,
             }
         }
     }
 
-    /// Whether one of this file's headers, those from `begun` on, names a seed.
-    fn announced(&self, begun: usize, seed: u64, line: u64) -> Result<(), LogError> {
-        let is_announced = self.headers[begun..].iter().any(|header| header.holds(seed));
-        if is_announced { Ok(()) } else { Err(LogError::Unannounced { line, seed }) }
+    /// Returns an error unless one of this file's headers, which start at `first_header`, covers `seed`.
+    fn ensure_covered(&self, first_header: usize, seed: u64, line: u64) -> Result<(), LogError> {
+        let is_covered = self.headers[first_header..].iter().any(|header| header.contains(seed));
+        if is_covered { Ok(()) } else { Err(LogError::SeedWithoutHeader { line, seed }) }
     }
 
-    fn add(&mut self, seed: u64, entry: Entry) {
+    fn add(&mut self, seed: u64, entry: SeedEntry) {
         let (before, now) = (self.entries.get(&seed), &entry);
         match (before, now) {
-            (Some(Entry::Outcome(before)), Entry::Outcome(now)) => {
+            (Some(SeedEntry::Outcome(before)), SeedEntry::Outcome(now)) => {
                 if before.digest != now.digest {
                     self.contradictions.push(seed);
                 }
             }
             // An outcome replaces an earlier hang or crash of the same seed.
-            (Some(Entry::Outcome(_)), Entry::NoOutcome(_)) => {}
+            (Some(SeedEntry::Outcome(_)), SeedEntry::NoOutcome(_)) => {}
             _ => {
                 self.entries.insert(seed, entry);
             }
         }
     }
 
-    /// The seeds that the headers name and that are not there, as ranges in order.
+    /// Returns the sorted ranges of seeds that the headers cover but that have no entry.
     pub(crate) fn gaps(&self) -> Vec<Range<u64>> {
-        let named = self.headers.iter().map(|header| {
+        let covered = self.headers.iter().map(|header| {
             let last = |first| self.entries.range(first..header.end()).next_back().map_or(first, |(seed, _)| seed + 1);
             let end = if header.is_open { last(header.first_seed) } else { header.end() };
             (header.first_seed, end)
         });
-        let mut named: Vec<(u64, u64)> = named.collect();
-        named.sort_unstable();
-        let (mut gaps, mut due) = (Vec::new(), 0);
-        for (first, end) in named {
-            due = due.max(first);
-            if due >= end {
+        let mut covered: Vec<(u64, u64)> = covered.collect();
+        covered.sort_unstable();
+        let (mut gaps, mut next) = (Vec::new(), 0);
+        for (first, end) in covered {
+            next = next.max(first);
+            if next >= end {
                 continue;
             }
-            for seed in self.entries.range(due..end).map(|(seed, _)| *seed) {
-                if due < seed {
-                    gaps.push(due..seed);
+            for seed in self.entries.range(next..end).map(|(seed, _)| *seed) {
+                if next < seed {
+                    gaps.push(next..seed);
                 }
-                due = seed + 1;
+                next = seed + 1;
             }
-            if due < end {
-                gaps.push(due..end);
-                due = end;
+            if next < end {
+                gaps.push(next..end);
+                next = end;
             }
         }
         gaps
     }
 
-    /// How many of the seeds that the headers name are missing.
+    /// Returns the number of seeds that the headers cover but that have no entry.
     pub(crate) fn missing(&self) -> u64 {
         self.gaps().into_iter().map(|gap| gap.end - gap.start).sum()
     }
 }
 
-/// A line that is JSON, which is UTF-8, without its line break.
+/// Returns a line of valid JSON as a string, without its line break.
 fn text(line: &[u8]) -> &str {
     std::str::from_utf8(line).unwrap_or_default().trim_end_matches('\n')
 }
 
-/// The header of a sweep, for tests.
+/// Returns a header for tests.
 #[cfg(test)]
-pub(super) fn header(first_seed: u64, seeds: u64) -> Header {
-    Header {
+pub(super) fn header(first_seed: u64, seeds: u64) -> LogHeader {
+    LogHeader {
         scenario: "split-brain".into(),
         argument: "split-brain".into(),
-        scenario_digest: schism::trace::digest::of(&1),
+        scenario_digest: schism::trace::digest::compute(&1),
         system: "raft".into(),
         sim: Simulator::Turmoil,
         tolerate: None,
@@ -325,80 +327,86 @@ pub(super) fn header(first_seed: u64, seeds: u64) -> Header {
 mod tests {
     use super::*;
     use crate::fixture::outcome;
-    use schism::report::json;
+    use schism::report::json_lines;
     use schism::trace::digest;
 
-    fn log(header: &Header, seeds: &[u64]) -> String {
-        let lines = seeds.iter().map(|seed| json::outcome(&outcome(*seed)) + "\n");
-        json::line("log", header) + "\n" + &lines.collect::<String>()
+    fn log(header: &LogHeader, seeds: &[u64]) -> String {
+        let lines = seeds.iter().map(|seed| json_lines::outcome_to_json_line(&outcome(*seed)) + "\n");
+        json_lines::to_json_line("log", header) + "\n" + &lines.collect::<String>()
     }
 
-    fn read(texts: &[&str]) -> Result<Log, LogError> {
-        let mut log = Log::default();
+    fn read(texts: &[&str]) -> Result<ParsedLog, LogError> {
+        let mut log = ParsedLog::default();
         texts.iter().try_for_each(|text| log.read(text.as_bytes()))?;
         Ok(log)
     }
 
     #[test]
-    fn seeds_come_out_in_order_and_a_line_that_broke_off_costs_itself_only() {
+    fn entries_are_sorted_and_truncation_loses_only_last_line() {
         let text = log(&header(0, 4), &[2, 0, 3]);
-        let whole = read(&[&text]).unwrap();
-        assert_eq!(whole.entries.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
-        assert_eq!(whole.entries[&2], Entry::Outcome(Box::new(outcome(2))));
-        assert_eq!((whole.missing(), whole.is_cut_off, whole.broken_lines), (1, false, 0));
-        // Killed at any byte of the last line.
+        let complete = read(&[&text]).unwrap();
+        assert_eq!(complete.entries.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
+        assert_eq!(complete.entries[&2], SeedEntry::Outcome(Box::new(outcome(2))));
+        assert_eq!((complete.missing(), complete.is_truncated, complete.broken_lines), (1, false, 0));
+        // Truncate at various offsets in the last line.
         let last = text.trim_end().rfind('\n').unwrap() + 1;
         for end in [last + 1, last + 100, text.len() - 2] {
-            let cut = read(&[&text[..end]]).unwrap();
-            assert_eq!((cut.entries.len(), cut.missing(), cut.is_cut_off), (2, 2, true));
+            let truncated = read(&[&text[..end]]).unwrap();
+            assert_eq!((truncated.entries.len(), truncated.missing(), truncated.is_truncated), (2, 2, true));
         }
         // A line that lacks only its line break is complete.
-        let cut = read(&[text.trim_end()]).unwrap();
-        assert_eq!((cut.entries.len(), cut.is_cut_off), (3, false));
+        let truncated = read(&[text.trim_end()]).unwrap();
+        assert_eq!((truncated.entries.len(), truncated.is_truncated), (3, false));
     }
 
     #[test]
-    fn a_line_in_the_middle_that_is_none_is_counted() {
-        let text = log(&header(0, 2), &[0]) + "{\"schema\":1,\"kind\":\"outc\n\n" + &json::outcome(&outcome(1)) + "\n";
+    fn unparsable_line_is_counted() {
+        let text = log(&header(0, 2), &[0])
+            + "{\"schema\":1,\"kind\":\"outc\n\n"
+            + &json_lines::outcome_to_json_line(&outcome(1))
+            + "\n";
         let read = read(&[&text]).unwrap();
         assert_eq!((read.entries.len(), read.broken_lines, read.missing()), (2, 1, 0));
     }
 
     #[test]
-    fn parts_of_one_sweep_are_one_log_and_parts_of_two_are_refused() {
+    fn logs_of_same_sweep_combine_and_others_are_rejected() {
         let (one, two) = (log(&header(0, 3), &[0, 1]), log(&header(2, 3), &[4, 2]));
         let both = read(&[&one, &two]).unwrap();
         assert_eq!((both.entries.len(), both.missing()), (4, 1));
         assert_eq!(read(&[&(one.clone() + &two)]).unwrap(), both);
-        let other = log(&Header { build: "build 2".into(), ..header(5, 1) }, &[5]);
-        assert!(matches!(read(&[&(one.clone() + &other)]), Err(LogError::Another { line: 4 })));
-        assert!(matches!(read(&[&json::outcome(&outcome(1))]), Err(LogError::NoHeader)));
+        let other = log(&LogHeader { build: "build 2".into(), ..header(5, 1) }, &[5]);
+        assert!(matches!(read(&[&(one.clone() + &other)]), Err(LogError::DifferentSweep { line: 4 })));
+        assert!(matches!(read(&[&json_lines::outcome_to_json_line(&outcome(1))]), Err(LogError::NoHeader)));
         assert!(matches!(read(&[""]), Err(LogError::NoHeader)));
-        let endless = one + &" ".repeat(LONGEST_LINE as usize);
+        let endless = one + &" ".repeat(MAX_LINE_BYTES as usize);
         assert!(matches!(read(&[&endless]), Err(LogError::LongLine { line: 4 })));
     }
 
     #[test]
-    fn what_is_missing_is_named_and_a_sweep_that_time_ended_lacks_only_what_it_skipped() {
-        let gaps = |headers: &[Header], seeds: &[u64]| {
+    fn gaps_list_missing_seeds_and_ignore_tail_of_unbounded_sweep() {
+        let gaps = |headers: &[LogHeader], seeds: &[u64]| {
             let texts: Vec<String> =
                 headers.iter().map(|header| log(header, &[])).chain([log(&headers[0], seeds)]).collect();
             read(&texts.iter().map(String::as_str).collect::<Vec<_>>()).unwrap().gaps()
         };
         assert_eq!(gaps(&[header(0, 9)], &[0, 1, 4, 8]), [2..4, 5..8]);
         assert_eq!(gaps(&[header(5, 3), header(0, 6)], &[6]), [0..6, 7..8]);
-        let open = Header { is_open: true, ..header(3, u64::MAX) };
+        let open = LogHeader { is_open: true, ..header(3, u64::MAX) };
         assert_eq!(gaps(std::slice::from_ref(&open), &[3, 4, 7]), vec![5..7; 1]);
         assert_eq!(gaps(&[open], &[]), []);
     }
 
     #[test]
-    fn two_outcomes_of_one_seed_have_to_agree() {
+    fn differing_outcomes_of_one_seed_are_contradictions() {
         let mut text = log(&header(0, 2), &[0, 1, 0]);
         assert_eq!(read(&[&text]).unwrap().contradictions, Vec::<u64>::new());
-        text += &(json::outcome(&Outcome { digest: digest::of(&2), ..outcome(1) }) + "\n");
+        text += &(json_lines::outcome_to_json_line(&RunOutcome { digest: digest::compute(&2), ..outcome(1) }) + "\n");
         assert_eq!(read(&[&text]).unwrap().contradictions, [1]);
-        text += &(json::line("no_outcome", NoOutcome { seed: 0, how: How::Hung, why: "hung".into() }) + "\n");
-        assert_eq!(read(&[&text]).unwrap().entries[&0], Entry::Outcome(Box::new(outcome(0))));
+        text += &(json_lines::to_json_line(
+            "no_outcome",
+            AbortedSeed { seed: 0, cause: AbortReason::Hung, reason: "hung".into() },
+        ) + "\n");
+        assert_eq!(read(&[&text]).unwrap().entries[&0], SeedEntry::Outcome(Box::new(outcome(0))));
     }
 }

@@ -1,9 +1,9 @@
-//! What a sweep found, in figures.
+//! Aggregate statistics of a sweep.
 
-use super::log::{Header, How};
+use super::log::{AbortReason, LogHeader};
 use schism::check::CheckName;
-use schism::run::{Counters, Liveness, Outcome, Simulator, Verdict};
-use schism::scenario::{Situation, Tolerance};
+use schism::run::{LivenessResult, RunCounters, RunOutcome, Simulator, Verdict};
+use schism::scenario::{CoveragePoint, Tolerance};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,16 +13,16 @@ const PROFILE: &str = env!("SCHISM_PROFILE");
 
 /// Totals over the seeds of a sweep. Field names are those of the JSON summary.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub(crate) struct Summary {
-    /// The scenario.
+pub(crate) struct SweepSummary {
+    /// The scenario's name.
     pub scenario: String,
-    /// The system.
+    /// The system's name.
     pub system: String,
     /// The simulator.
     pub sim: Option<Simulator>,
     /// The known limitations that the scenario declares for the system.
     pub tolerate: Option<Tolerance>,
-    /// How many seeds were run.
+    /// The number of seeds that were run.
     pub seeds: u64,
     /// Seeds in which a check failed.
     pub violations: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Summary {
     pub safety_violations: u64,
     /// Seeds in which the system was unavailable despite a connected majority.
     pub unavailable: u64,
-    /// Seeds that prove nothing.
+    /// Seeds that were inconclusive.
     pub inconclusive: u64,
     /// Seeds that violate a liveness property: the system did not recover in time after the faults.
     pub liveness_failures: u64,
@@ -38,22 +38,22 @@ pub(crate) struct Summary {
     pub checks: BTreeMap<CheckName, u64>,
     /// Seeds in which the harness panicked or refused to run.
     pub panics: u64,
-    /// Seeds that overran the watchdog.
+    /// Seeds that exceeded their wall-clock timeout.
     pub hangs: u64,
-    /// Seeds that crashed their process: an abort, a stack overflow, no memory left.
-    pub deaths: u64,
-    /// Seeds that ran twice, alone in a process and after others in one.
+    /// Seeds that crashed their worker process, for example by an abort, a stack overflow or running out of memory.
+    pub worker_crashes: u64,
+    /// Seeds that were run twice to check determinism: alone in a process and after other seeds.
     pub compared: u64,
-    /// Those of them whose two runs differ: some state is kept from run to run.
+    /// The seeds whose two runs differ, which shows that state persists between runs.
     pub differing: Vec<u64>,
-    /// Seeds that were asked for and not run, because the sweep was stopped.
+    /// Seeds that were requested but not run, because the sweep stopped early.
     pub not_run: u64,
-    /// How many of the seeds ran before the sweep was resumed.
+    /// Seeds that ran before the sweep was resumed.
     pub resumed: u64,
-    /// What ended the sweep before its last seed.
+    /// The reason why the sweep stopped before its last seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
-    /// The command that continues a sweep that was stopped.
+    /// The command that resumes a stopped sweep.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resume: Option<String>,
     /// Operations acknowledged.
@@ -62,21 +62,21 @@ pub(crate) struct Summary {
     pub failed: u64,
     /// Operations of unknown outcome.
     pub unknown: u64,
-    /// Acknowledged writes proven gone.
+    /// Acknowledged writes that are provably lost.
     pub lost_acked_writes: u64,
     /// Operations in split-brain certificates.
     pub conflicting_acks: u64,
-    /// What happened to messages, links and processes.
+    /// Counts of message, link and process events.
     #[serde(flatten)]
-    pub counters: Counters,
-    /// In how many seeds each situation occurred.
-    pub situations: BTreeMap<Situation, u64>,
-    /// Pairs of kinds of fault that were never in the schedule of one seed, though each was in some: a bug that needs both
-    /// had no chance.
-    pub never_together: Vec<[String; 2]>,
-    /// How often another node became primary.
+    pub counters: RunCounters,
+    /// The number of seeds that reached each coverage point.
+    pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// Pairs of fault kinds that each occurred in the sweep, but never in the same seed. A bug that needs both cannot
+    /// have been found.
+    pub fault_pairs_not_covered: Vec<[String; 2]>,
+    /// The number of leader changes.
     pub leader_changes: u64,
-    /// Operations in all.
+    /// The total number of operations.
     pub operations: u64,
     /// Simulated seconds.
     pub simulated_s: f64,
@@ -84,85 +84,91 @@ pub(crate) struct Summary {
     pub wall_s: f64,
     /// Seeds per minute of wall-clock time.
     pub seeds_per_minute: f64,
-    /// The simulator's step.
+    /// The simulator's tick, in milliseconds.
     pub tick_ms: u64,
-    /// Seeds that ran at once.
+    /// The number of seeds that ran in parallel.
     pub jobs: usize,
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// Nodes and client hosts.
+    /// The number of nodes and client hosts.
     pub hosts: usize,
     /// The profile of the build: `release` or `debug`.
     pub profile: &'static str,
-    /// The distribution of each figure over the seeds: a total hides that a fault never happened in most runs.
-    pub per_seed: BTreeMap<&'static str, Spread>,
-    /// In nanoseconds: whole numbers add up to the same in any order.
+    /// The distribution of each metric over the seeds. A total alone can hide that a fault occurred in only a few runs.
+    pub per_seed: BTreeMap<&'static str, SeedDistribution>,
+    /// Simulated time. Summed as an integer so that the result does not depend on the order of the seeds.
     #[serde(skip)]
     simulated_ns: u128,
-    /// Of those, before the sweep was resumed.
+    /// The part of `simulated_ns` from before the sweep was resumed.
     #[serde(skip)]
     resumed_ns: u128,
-    /// The sets of kinds that were together in a seed.
+    /// The distinct sets of fault kinds that occurred in one seed.
     #[serde(skip)]
-    together: BTreeSet<BTreeSet<String>>,
+    fault_kind_sets: BTreeSet<BTreeSet<String>>,
     #[serde(skip)]
     values: BTreeMap<&'static str, Vec<u64>>,
 }
 
-/// How a count is distributed over the seeds.
+/// The distribution of a count over the seeds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Spread {
-    /// The smallest.
+pub(crate) struct SeedDistribution {
+    /// The minimum.
     pub min: u64,
-    /// The median (the lower of the middle two).
+    /// The median, or the lower of the two middle values.
     pub median: u64,
-    /// The largest.
+    /// The maximum.
     pub max: u64,
-    /// Seeds in which it is zero.
+    /// The number of seeds in which the count is zero.
     pub zero: u64,
 }
 
-impl Spread {
-    fn of(values: &mut [u64]) -> Spread {
+impl SeedDistribution {
+    fn from_values(values: &mut [u64]) -> SeedDistribution {
         values.sort_unstable();
-        let Some(last) = values.len().checked_sub(1) else { return Spread::default() };
+        let Some(last) = values.len().checked_sub(1) else { return SeedDistribution::default() };
         let zero = values.iter().filter(|value| **value == 0).count() as u64;
-        Spread { min: values[0], median: values[last / 2], max: values[last], zero }
+        SeedDistribution { min: values[0], median: values[last / 2], max: values[last], zero }
     }
 }
 
-impl Summary {
-    /// An empty summary.
-    pub(crate) fn new(scenario: &str, system: &str, jobs: usize) -> Summary {
-        Summary { scenario: scenario.into(), system: system.into(), jobs, profile: PROFILE, ..Summary::default() }
+impl SweepSummary {
+    /// Creates an empty summary.
+    pub(crate) fn new(scenario: &str, system: &str, jobs: usize) -> SweepSummary {
+        SweepSummary {
+            scenario: scenario.into(),
+            system: system.into(),
+            jobs,
+            profile: PROFILE,
+            ..SweepSummary::default()
+        }
     }
 
-    /// An empty summary of the sweep that `header` describes.
-    pub(crate) fn of_sweep(header: &Header, jobs: usize) -> Summary {
-        let Header { scenario, system, sim, tolerate, .. } = header;
-        Summary { sim: Some(*sim), tolerate: tolerate.clone(), ..Summary::new(scenario, system, jobs) }
+    /// Creates an empty summary for the sweep that `header` describes.
+    pub(crate) fn from_header(header: &LogHeader, jobs: usize) -> SweepSummary {
+        let LogHeader { scenario, system, sim, tolerate, .. } = header;
+        SweepSummary { sim: Some(*sim), tolerate: tolerate.clone(), ..SweepSummary::new(scenario, system, jobs) }
     }
 
-    /// How many seeds may be unavailable despite a connected majority.
+    /// Returns the number of seeds that may be unavailable despite a connected majority.
     pub(crate) fn max_unavailable(&self) -> u64 {
-        self.share(|tolerance| tolerance.unavailable_percent)
+        self.tolerated_count(|tolerance| tolerance.unavailable_percent)
     }
 
-    /// How many seeds may be inconclusive. Never all of them: such a sweep has tested nothing.
+    /// Returns the number of seeds that may be inconclusive. At least one seed must be conclusive.
     pub(crate) fn max_inconclusive(&self) -> u64 {
-        self.share(|tolerance| tolerance.inconclusive_percent).min(self.seeds.saturating_sub(1))
+        self.tolerated_count(|tolerance| tolerance.inconclusive_percent).min(self.seeds.saturating_sub(1))
     }
 
-    fn share(&self, percent: fn(&Tolerance) -> u64) -> u64 {
+    fn tolerated_count(&self, percent: fn(&Tolerance) -> u64) -> u64 {
         self.seeds.saturating_mul(self.tolerate.as_ref().map_or(0, percent)).div_ceil(100)
     }
 
-    /// Whether a check failed, other than as the scenario tolerates.
+    /// Returns `true` if a check failed beyond what the scenario tolerates.
     pub(crate) fn has_failures(&self) -> bool {
         self.safety_violations + self.liveness_failures > 0 || self.unavailable > self.max_unavailable()
     }
 
-    /// The number of seeds of each kind that did not pass, with its label and the number that is tolerated.
+    /// Returns the label, the count and the tolerated count for each kind of seed that did not pass.
     pub(crate) fn verdicts(&self) -> [(&'static str, u64, u64); 4] {
         [
             ("safety violations", self.safety_violations, 0),
@@ -173,22 +179,22 @@ impl Summary {
     }
 
     /// Adds a run.
-    pub(crate) fn add(&mut self, outcome: &Outcome) {
+    pub(crate) fn add(&mut self, outcome: &RunOutcome) {
         self.seeds += 1;
         self.violations += u64::from(outcome.verdict == Verdict::Violation);
         self.inconclusive += u64::from(outcome.verdict == Verdict::Inconclusive);
         self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
-        let is_live = outcome.liveness != Liveness::Failed && outcome.liveness_violations().next().is_none();
+        let is_live = outcome.liveness != LivenessResult::Failed && outcome.liveness_violations().next().is_none();
         self.liveness_failures += u64::from(!is_live);
         self.unavailable += u64::from(outcome.violates(CheckName::ConnectedMajority));
         let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
         for check in failed {
             *self.checks.entry(check).or_insert(0) += 1;
         }
-        for (situation, count) in &outcome.situations {
-            *self.situations.entry(*situation).or_default() += u64::from(*count > 0);
+        for (point, count) in &outcome.coverage {
+            *self.coverage.entry(*point).or_default() += u64::from(*count > 0);
         }
-        self.together.insert(outcome.fault_kinds.clone());
+        self.fault_kind_sets.insert(outcome.fault_kinds.clone());
         self.acked += outcome.acked;
         self.failed += outcome.failed;
         self.unknown += outcome.unknown;
@@ -206,8 +212,8 @@ impl Summary {
             ("dropped_ppm", counters.messages_dropped * 1_000_000 / counters.messages_sent.max(1)),
             ("messages_reordered", counters.messages_reordered),
             ("messages_duplicated", counters.messages_duplicated),
-            ("cuts", counters.cuts),
-            ("one_way_cuts", counters.one_way_cuts),
+            ("partitions", counters.partitions),
+            ("one_way_partitions", counters.one_way_partitions),
             ("crashes", counters.crashes),
             ("pauses", counters.pauses),
             ("leader_changes", outcome.leader_changes),
@@ -216,58 +222,60 @@ impl Summary {
         }
     }
 
-    /// Adds a seed that has no outcome.
-    pub(crate) fn add_none(&mut self, how: How) {
+    /// Adds a seed that was aborted without an outcome.
+    pub(crate) fn add_aborted(&mut self, cause: AbortReason) {
         self.seeds += 1;
-        match how {
-            How::Refused => self.panics += 1,
-            How::Died => self.deaths += 1,
-            How::Hung => self.hangs += 1,
+        match cause {
+            AbortReason::Refused => self.panics += 1,
+            AbortReason::Died => self.worker_crashes += 1,
+            AbortReason::Hung => self.hangs += 1,
         }
     }
 
-    /// Adds whether the same seed gave the same in another process.
-    pub(crate) fn add_compared(&mut self, seed: u64, is_same: bool) {
+    /// Adds the result of a seed's determinism check.
+    pub(crate) fn add_determinism_check(&mut self, seed: u64, is_same: bool) {
         self.compared += 1;
         if !is_same {
             self.differing.push(seed);
         }
     }
 
-    /// Says that what was added so far ran before the sweep was resumed: its time is not this sweep's.
-    pub(crate) fn resume(&mut self) {
+    /// Marks the seeds added so far as having run before the sweep was resumed, which excludes them from the speed.
+    pub(crate) fn mark_resumed(&mut self) {
         (self.resumed, self.resumed_ns) = (self.seeds, self.simulated_ns);
     }
 
-    /// Simulated seconds since the sweep began or was resumed.
-    pub(crate) fn simulated_now_s(&self) -> f64 {
+    /// Returns the simulated seconds since the sweep was started or resumed.
+    pub(crate) fn simulated_since_resume_s(&self) -> f64 {
         (self.simulated_ns - self.resumed_ns) as f64 / 1e9
     }
 
-    /// How many seeds failed because of the harness: with any of them, no other figure can be trusted.
-    pub(crate) fn faults_of_the_harness(&self) -> u64 {
-        self.panics + self.hangs + self.deaths + self.differing.len() as u64
+    /// Returns the number of seeds that failed because of the harness. If it is not zero, the other results are
+    /// unreliable.
+    pub(crate) fn harness_errors(&self) -> u64 {
+        self.panics + self.hangs + self.worker_crashes + self.differing.len() as u64
     }
 
-    /// Fills in what is known only at the end: how long it took (zero: unknown), and how many seeds were asked for.
-    pub(crate) fn finish(&mut self, wall: Duration, asked: u64) {
-        self.not_run = asked.saturating_sub(self.seeds);
+    /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds.
+    pub(crate) fn finish(&mut self, wall: Duration, requested: u64) {
+        self.not_run = requested.saturating_sub(self.seeds);
         self.differing.sort_unstable();
         self.simulated_s = self.simulated_ns as f64 / 1e9;
         self.wall_s = wall.as_secs_f64();
         self.seeds_per_minute =
             if wall.is_zero() { 0.0 } else { (self.seeds - self.resumed) as f64 * 60.0 / self.wall_s };
-        self.never_together = never_together(&self.together);
-        self.per_seed = self.values.iter_mut().map(|(name, values)| (*name, Spread::of(values))).collect();
+        self.fault_pairs_not_covered = uncovered_pairs(&self.fault_kind_sets);
+        self.per_seed =
+            self.values.iter_mut().map(|(name, values)| (*name, SeedDistribution::from_values(values))).collect();
     }
 }
 
-/// The pairs of kinds of which no set has both.
-fn never_together(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
+/// Returns the pairs of fault kinds that never occur in the same set.
+fn uncovered_pairs(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
     let kinds: BTreeSet<&String> = sets.iter().flatten().collect();
-    let pairs = kinds.iter().flat_map(|one| kinds.range::<&String, _>(one..).skip(1).map(move |other| (*one, *other)));
-    let never = pairs.filter(|(one, other)| !sets.iter().any(|set| set.contains(*one) && set.contains(*other)));
-    never.map(|(one, other)| [one.clone(), other.clone()]).collect()
+    let pairs = kinds.iter().flat_map(|a| kinds.range::<&String, _>(a..).skip(1).map(move |b| (*a, *b)));
+    let never = pairs.filter(|(a, b)| !sets.iter().any(|set| set.contains(*a) && set.contains(*b)));
+    never.map(|(a, b)| [a.clone(), b.clone()]).collect()
 }
 
 #[cfg(test)]
@@ -276,55 +284,58 @@ mod tests {
     use crate::fixture;
 
     #[test]
-    fn a_summary_counts_seeds_by_what_became_of_them() {
-        let mut summary = Summary::new("split-brain", "dual-primary", 2);
-        let mut failing = Outcome { leader_changes: 0, ..fixture::failing().outcome };
+    fn summary_counts_seeds_by_result() {
+        let mut summary = SweepSummary::new("split-brain", "dual-primary", 2);
+        let mut failing = RunOutcome { leader_changes: 0, ..fixture::failing().outcome };
         failing.violations.retain(|violation| violation.check == CheckName::SplitBrain);
         (0..3).for_each(|_| summary.add(&failing));
-        let mut fine = Outcome { leader_changes: 1, ..fixture::outcome(3) };
-        fine.liveness = Liveness::Failed;
-        summary.add(&fine);
-        summary.add_none(How::Refused);
-        summary.add_none(How::Hung);
-        summary.add_none(How::Died);
-        summary.add_compared(2, true);
-        summary.add_compared(1, false);
+        let mut passing = RunOutcome { leader_changes: 1, ..fixture::outcome(3) };
+        passing.liveness = LivenessResult::Failed;
+        summary.add(&passing);
+        summary.add_aborted(AbortReason::Refused);
+        summary.add_aborted(AbortReason::Hung);
+        summary.add_aborted(AbortReason::Died);
+        summary.add_determinism_check(2, true);
+        summary.add_determinism_check(1, false);
         summary.finish(Duration::from_secs(2), 9);
-        assert_eq!((summary.deaths, summary.compared, summary.not_run), (1, 2, 2));
-        assert_eq!((summary.differing.as_slice(), summary.faults_of_the_harness()), ([1].as_slice(), 4));
+        assert_eq!((summary.worker_crashes, summary.compared, summary.not_run), (1, 2, 2));
+        assert_eq!((summary.differing.as_slice(), summary.harness_errors()), ([1].as_slice(), 4));
         assert_eq!((summary.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
         assert_eq!(summary.liveness_failures, 1);
         assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3)]));
-        let operations = |outcome: &Outcome| outcome.acked + outcome.failed + outcome.unknown;
-        assert_eq!(summary.operations, 3 * operations(&failing) + operations(&fine));
+        let operations = |outcome: &RunOutcome| outcome.acked + outcome.failed + outcome.unknown;
+        assert_eq!(summary.operations, 3 * operations(&failing) + operations(&passing));
         assert_eq!(summary.seeds_per_minute, 210.0);
-        assert_eq!(summary.per_seed["leader_changes"], Spread { min: 0, median: 0, max: 1, zero: 3 });
+        assert_eq!(summary.per_seed["leader_changes"], SeedDistribution { min: 0, median: 0, max: 1, zero: 3 });
     }
 
     #[test]
-    fn the_speed_of_a_resumed_sweep_is_that_of_its_own_seeds() {
-        let mut summary = Summary::new("split-brain", "raft", 2);
+    fn speed_of_resumed_sweep_excludes_earlier_seeds() {
+        let mut summary = SweepSummary::new("split-brain", "raft", 2);
         let outcome = fixture::outcome(3);
         summary.add(&outcome);
-        summary.add_none(How::Hung);
-        summary.resume();
+        summary.add_aborted(AbortReason::Hung);
+        summary.mark_resumed();
         summary.add(&outcome);
         summary.finish(Duration::from_secs(1), 3);
         assert_eq!((summary.seeds, summary.resumed, summary.seeds_per_minute), (3, 2, 60.0));
-        assert_eq!(summary.simulated_now_s() * 2.0, summary.simulated_s);
+        assert_eq!(summary.simulated_since_resume_s() * 2.0, summary.simulated_s);
     }
 
     #[test]
-    fn the_median_is_the_lower_of_the_middle_two() {
-        assert_eq!(Spread::of(&mut [9, 0, 4, 5]), Spread { min: 0, median: 4, max: 9, zero: 1 });
-        assert_eq!(Spread::of(&mut []), Spread::default());
+    fn median_is_lower_of_two_middle_values() {
+        assert_eq!(
+            SeedDistribution::from_values(&mut [9, 0, 4, 5]),
+            SeedDistribution { min: 0, median: 4, max: 9, zero: 1 }
+        );
+        assert_eq!(SeedDistribution::from_values(&mut []), SeedDistribution::default());
     }
 
     #[test]
-    fn a_summary_names_the_pairs_of_kinds_that_were_never_together() {
+    fn summary_lists_uncovered_fault_pairs() {
         let set = |kinds: &[&str]| kinds.iter().map(|kind| (*kind).to_owned()).collect::<BTreeSet<String>>();
         let sets = BTreeSet::from([set(&["kill", "pause"]), set(&["clock", "kill"]), set(&[])]);
-        assert_eq!(never_together(&sets), [["clock".to_owned(), "pause".to_owned()]]);
-        assert!(never_together(&BTreeSet::from([set(&["clock", "kill", "pause"])])).is_empty());
+        assert_eq!(uncovered_pairs(&sets), [["clock".to_owned(), "pause".to_owned()]]);
+        assert!(uncovered_pairs(&BTreeSet::from([set(&["clock", "kill", "pause"])])).is_empty());
     }
 }

@@ -1,37 +1,42 @@
-//! The comparison: what each system did under the same cut, side by side.
+//! The report of a comparison, which shows several systems under the same faults side by side.
 
-use super::model::{Report, Text, on};
+use super::render::{Report, TextBuilder, simulator_suffix};
 use super::timeline::timeline;
 use schism::check::CheckName;
-use schism::check::primaries::{acknowledged_during, overlaps};
+use schism::check::leadership::{acknowledged_during, overlaps};
 use schism::fault::model::Fault;
-use schism::report::evidence::{SHOWN, certificates, sentence};
-use schism::run::compare::{resolved_targets, unmet};
-use schism::run::{Comparison, Difference, Liveness, Outage, Outcome, Run, Served, Verdict};
+use schism::report::evidence::{MAX_CERTIFICATES_SHOWN, describe_difference, format_certificates};
+use schism::run::compare::{resolved_targets, unmet_expectations};
+use schism::run::{
+    CompletedRun, LivenessResult, OperationCounts, OperationDifference, RunOutcome, SystemComparison, Verdict,
+    WriteOutage,
+};
 use schism::scenario::Site;
 use schism::trace::Trace;
-use schism_viewer::style::{Style, Tone, WIDTH, broken_name, count, seconds, wrap};
+use schism_viewer::style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, pluralize, wrap, wrap_name};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Columns for the names of the rows.
-const LABEL: usize = 30;
-/// Up to how many sites have a row each without `--verbose`.
+/// The width of the label column.
+const LABEL_WIDTH: usize = 30;
+/// The maximum number of sites that each get their own row without `--verbose`.
 const MAX_SITE_ROWS: usize = 2;
 
-/// A comparison of at least one run. As text: at most six rows with the verdict first, a counterexample, and the timeline.
+/// The report of a comparison of one or more runs. Its text has up to six rows starting with the verdict, a
+/// counterexample, and the timeline.
 pub struct ComparisonReport<'a> {
     /// The runs and their differences.
-    pub comparison: &'a Comparison,
-    /// Adds the other figures (per node, per period, messages), every certificate, the first differences and the faults.
+    pub comparison: &'a SystemComparison,
+    /// Whether to add the remaining metrics (per node, per period, messages), every certificate, the first differences
+    /// and the faults.
     pub verbose: bool,
 }
 
 impl Serialize for ComparisonReport<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Comparison { runs, as_expected, unexpected, inconclusive, .. } = self.comparison;
-        let Outcome { scenario, seed, schedule_digest, script_digest, .. } = &runs[0].outcome;
+        let SystemComparison { runs, as_expected, unexpected, inconclusive, .. } = self.comparison;
+        let RunOutcome { scenario, seed, schedule_digest, script_digest, .. } = &runs[0].outcome;
         let targets: BTreeMap<_, _> = runs.iter().map(|run| (&run.outcome.system, resolved_targets(run))).collect();
         let line = json!({
             "scenario": scenario, "seed": seed, "schedule_digest": schedule_digest, "script_digest": script_digest,
@@ -46,12 +51,15 @@ impl Serialize for ComparisonReport<'_> {
 impl Report for ComparisonReport<'_> {
     const KIND: &'static str = "comparison";
 
-    fn describe(&self, text: &mut Text) {
+    fn describe(&self, text: &mut TextBuilder) {
         let (runs, style) = (&self.comparison.runs, text.style);
-        let Outcome { scenario, seed, sim, .. } = &runs[0].outcome;
+        let RunOutcome { scenario, seed, sim, .. } = &runs[0].outcome;
         let sim = sim.filter(|_| runs.iter().all(|run| run.outcome.sim == *sim));
-        text.paragraph(Tone::Strong, format!("{scenario}, seed {seed}{}: {}", on(sim), runs[0].scenario.title));
-        text.line(style.plain_text(&header(runs, style)));
+        text.paragraph(
+            Highlight::Strong,
+            format!("{scenario}, seed {seed}{}: {}", simulator_suffix(sim), runs[0].scenario.title),
+        );
+        text.line(style.replace_unsupported_chars(&header(runs, style)));
         let sections = [
             summary(runs, style),
             if self.verbose { details(runs, style) } else { Vec::new() },
@@ -59,55 +67,55 @@ impl Report for ComparisonReport<'_> {
             if self.verbose { faults(runs) } else { Vec::new() },
         ];
         for section in sections.iter().filter(|section| !section.is_empty()) {
-            text.line(style.plain_text(&section.join("\n")) + "\n");
+            text.line(style.replace_unsupported_chars(&section.join("\n")) + "\n");
         }
         timeline(runs, style).lines().for_each(|line| text.line(line));
     }
 
-    /// Every outcome, then the comparison itself.
+    /// Renders every outcome, followed by the comparison itself.
     fn to_json(&self) -> String {
         let outcomes = self.comparison.runs.iter().map(|run| run.outcome.to_json() + "\n");
-        outcomes.collect::<String>() + &schism::report::json::line(Self::KIND, self)
+        outcomes.collect::<String>() + &schism::report::json_lines::to_json_line(Self::KIND, self)
     }
 }
 
-/// A cell and its tone.
-struct Cell(String, Option<Tone>);
+/// The text and tone of a table cell.
+struct Cell(String, Option<Highlight>);
 
 impl Cell {
     fn plain(text: impl ToString) -> Cell {
         Cell(text.to_string(), None)
     }
 
-    /// Bad when `bad`, else good.
-    fn judged(text: impl ToString, bad: bool) -> Cell {
-        Cell(text.to_string(), Some(if bad { Tone::Bad } else { Tone::Good }))
+    /// Creates a cell whose tone is bad or good.
+    fn rated(text: impl ToString, is_bad: bool) -> Cell {
+        Cell(text.to_string(), Some(if is_bad { Highlight::Bad } else { Highlight::Good }))
     }
 }
 
-fn columns(runs: usize) -> usize {
-    (WIDTH - LABEL) / runs.max(1)
+fn column_width(runs: usize) -> usize {
+    (LINE_WIDTH - LABEL_WIDTH) / runs.max(1)
 }
 
-fn header(runs: &[Run], style: Style) -> String {
-    let width = columns(runs.len());
-    let names: Vec<_> = runs.iter().map(|run| broken_name(&run.outcome.system, width - 1)).collect();
+fn header(runs: &[CompletedRun], style: TerminalStyle) -> String {
+    let width = column_width(runs.len());
+    let names: Vec<_> = runs.iter().map(|run| wrap_name(&run.outcome.system, width - 1)).collect();
     let height = names.iter().map(Vec::len).max().unwrap_or(1);
     let line = |at: usize| {
         let cells = names.iter().map(|name| format!("{:width$}", name.get(at).map_or("", String::as_str)));
-        style.paint(Tone::Strong, format!("{:LABEL$}{}", "", cells.collect::<String>()).trim_end())
+        style.paint(Highlight::Strong, format!("{:LABEL_WIDTH$}{}", "", cells.collect::<String>()).trim_end())
     };
     (0..height).map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// One row; a cell too long for its column continues below.
-fn row(label: &str, cells: Vec<Cell>, style: Style) -> String {
-    let width = columns(cells.len());
-    let broken: Vec<String> = cells.iter().map(|Cell(text, _)| wrap(text, width - 1, 0)).collect();
-    let height = broken.iter().map(|text| text.lines().count()).max().unwrap_or(1).max(1);
+/// Formats one row. A cell that is too long for its column wraps onto further lines.
+fn row(label: &str, cells: Vec<Cell>, style: TerminalStyle) -> String {
+    let width = column_width(cells.len());
+    let wrapped: Vec<String> = cells.iter().map(|Cell(text, _)| wrap(text, width - 1, 0)).collect();
+    let height = wrapped.iter().map(|text| text.lines().count()).max().unwrap_or(1).max(1);
     let line = |at: usize| {
-        let mut line = format!("{:LABEL$}", if at == 0 { label } else { "" });
-        for (Cell(_, tone), text) in cells.iter().zip(&broken) {
+        let mut line = format!("{:LABEL_WIDTH$}", if at == 0 { label } else { "" });
+        for (Cell(_, tone), text) in cells.iter().zip(&wrapped) {
             let text = text.lines().nth(at).unwrap_or("");
             let padding = " ".repeat(width.saturating_sub(text.chars().count()));
             line.push_str(&tone.map_or(text.to_string(), |tone| style.paint(tone, text)));
@@ -118,75 +126,81 @@ fn row(label: &str, cells: Vec<Cell>, style: Style) -> String {
     (0..height).map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The rows that decide the comparison, and a note that defines availability.
-fn summary(runs: &[Run], style: Style) -> Vec<String> {
+/// Returns the main rows of the comparison and a note that defines availability.
+fn summary(runs: &[CompletedRun], style: TerminalStyle) -> Vec<String> {
     let mut rows = Vec::new();
-    let mut add =
-        |label: &str, cell: &dyn Fn(&Run) -> Cell| rows.push(row(label, runs.iter().map(cell).collect(), style));
+    let mut add = |label: &str, cell: &dyn Fn(&CompletedRun) -> Cell| {
+        rows.push(row(label, runs.iter().map(cell).collect(), style))
+    };
     add("verdict", &verdict);
     add("linearizable", &|run| match run.outcome.linearizable {
-        Some(true) => Cell::judged("yes", false),
-        Some(false) => Cell::judged("no", true),
-        None => Cell("unknown, budget spent".into(), Some(Tone::Warn)),
+        Some(true) => Cell::rated("yes", false),
+        Some(false) => Cell::rated("no", true),
+        None => Cell("unknown, out of budget".into(), Some(Highlight::Warn)),
     });
     add("2 nodes acknowledging writes", &|run| {
-        Cell::judged(format!("for {:.1} s", run.outcome.two_writers_s), run.outcome.two_writers_s > 0.0)
+        Cell::rated(format!("for {:.1} s", run.outcome.two_writers_s), run.outcome.two_writers_s > 0.0)
     });
     add("acknowledged writes lost", &|run| {
-        Cell::judged(run.outcome.lost_acked_writes, run.outcome.lost_acked_writes > 0)
+        Cell::rated(run.outcome.lost_acked_writes, run.outcome.lost_acked_writes > 0)
     });
-    let during = if runs[0].outcome.served("faults").offered > 0 { "faults" } else { "run" };
+    let during = if runs[0].outcome.operation_counts("faults").offered > 0 { "faults" } else { "run" };
     match sites(runs) {
-        sites if sites.len() > MAX_SITE_ROWS => add("availability", &|run| share(run.outcome.served(during))),
+        sites if sites.len() > MAX_SITE_ROWS => {
+            add("availability", &|run| served_percent(run.outcome.operation_counts(during)))
+        }
         sites => {
             for site in sites {
-                let mut label = format!("availability, {} ({})", site.name, count(site.nodes.into(), "node"));
-                if label.len() >= LABEL {
+                let mut label = format!("availability, {} ({})", site.name, pluralize(site.nodes.into(), "node"));
+                if label.len() >= LABEL_WIDTH {
                     label = format!("availability, {:.15}", site.name);
                 }
                 add(&label, &|run| availability(&run.outcome, &site.name, during));
             }
         }
     }
-    let note = format!("Availability: {}", period(&runs[0], during));
-    rows.push(style.paint(Tone::Dim, &wrap(&note, WIDTH, 2)));
+    let note = format!("Availability: {}", describe_period(&runs[0], during));
+    rows.push(style.paint(Highlight::Dim, &wrap(&note, LINE_WIDTH, 2)));
     rows
 }
 
-/// The rows of `--verbose`.
-fn details(runs: &[Run], style: Style) -> Vec<String> {
+/// Returns the additional rows for `--verbose`.
+fn details(runs: &[CompletedRun], style: TerminalStyle) -> Vec<String> {
     let mut rows = Vec::new();
-    for during in ["settled", "faults", "run"].into_iter().filter(|during| runs[0].outcome.served(during).offered > 0) {
-        rows.push(wrap(&period(&runs[0], during), WIDTH, 2));
+    for during in
+        ["settled", "faults", "run"].into_iter().filter(|during| runs[0].outcome.operation_counts(during).offered > 0)
+    {
+        rows.push(wrap(&describe_period(&runs[0], during), LINE_WIDTH, 2));
         for site in sites(runs) {
             let cells = runs.iter().map(|run| availability(&run.outcome, &site.name, during)).collect();
-            rows.push(row(&format!("  {:.*}", LABEL - 3, site.name), cells, style));
+            rows.push(row(&format!("  {:.*}", LABEL_WIDTH - 3, site.name), cells, style));
         }
     }
-    let mut add =
-        |label: &str, cell: &dyn Fn(&Run) -> Cell| rows.push(row(label, runs.iter().map(cell).collect(), style));
+    let mut add = |label: &str, cell: &dyn Fn(&CompletedRun) -> Cell| {
+        rows.push(row(label, runs.iter().map(cell).collect(), style))
+    };
     add("served late / not served", &|run| {
-        let all = run.outcome.served("run");
+        let all = run.outcome.operation_counts("run");
         Cell::plain(format!("{} / {}", all.late, all.unserved))
     });
     add("recovery after the last fault", &|run| match (run.outcome.liveness, run.outcome.recovered_ms) {
-        (Liveness::Failed, _) => Cell::judged("not in time", true),
-        (_, Some(ms)) => Cell::plain(seconds(ms * 1_000_000)),
+        (LivenessResult::Failed, _) => Cell::rated("not in time", true),
+        (_, Some(ms)) => Cell::plain(format_seconds(ms * 1_000_000)),
         (_, None) => Cell::plain("-"),
     });
     for (index, outage) in runs[0].outcome.outages.iter().enumerate() {
-        let stall = |run: &Run, ms: fn(&Outage) -> u64| {
+        let stall = |run: &CompletedRun, ms: fn(&WriteOutage) -> u64| {
             // A triggered fault may fire under only some of the systems.
             let same = run.outcome.outages.get(index).filter(|found| found.fault == outage.fault);
-            Cell::plain(same.map_or("-".into(), |outage| seconds(ms(outage) * 1_000_000)))
+            Cell::plain(same.map_or("-".into(), |outage| format_seconds(ms(outage) * 1_000_000)))
         };
         add(&format!("write stall, {}", outage.fault), &|run| stall(run, |outage| outage.during_ms));
         add("  after it ended", &|run| stall(run, |outage| outage.after_ms));
     }
     add("conflicting acknowledgements", &|run| {
-        Cell::judged(run.outcome.conflicting_acks, run.outcome.conflicting_acks > 0)
+        Cell::rated(run.outcome.conflicting_acks, run.outcome.conflicting_acks > 0)
     });
-    add("replicas equal at the end", &|run| Cell::judged(yes(run.outcome.converged), !run.outcome.converged));
+    add("replicas equal at the end", &|run| Cell::rated(yes_no(run.outcome.converged), !run.outcome.converged));
     add("leader changes", &|run| Cell::plain(run.outcome.leader_changes));
     add("2 nodes claiming leadership", &|run| Cell::plain(two_leaders(run)));
     add("messages sent", &|run| Cell::plain(run.outcome.counters.messages_sent));
@@ -200,54 +214,54 @@ fn details(runs: &[Run], style: Style) -> Vec<String> {
             Cell::plain(run.outcome.acks_by_node.get(node).copied().unwrap_or(0))
         });
     }
-    add("digest", &|run| Cell(run.outcome.digest.to_string().chars().take(16).collect(), Some(Tone::Dim)));
+    add("digest", &|run| Cell(run.outcome.digest.to_string().chars().take(16).collect(), Some(Highlight::Dim)));
     rows
 }
 
-fn yes(it_is: bool) -> &'static str {
-    if it_is { "yes" } else { "no" }
+fn yes_no(value: bool) -> &'static str {
+    if value { "yes" } else { "no" }
 }
 
 fn nodes(trace: &Trace) -> Vec<&str> {
     trace.node_ids().map(|node| trace.name(node)).collect()
 }
 
-/// The sites that have clients, in the scenario's order.
-fn sites(runs: &[Run]) -> Vec<&Site> {
+/// Returns the sites that have clients, in scenario order.
+fn sites(runs: &[CompletedRun]) -> Vec<&Site> {
     runs[0].scenario.sites.iter().filter(|site| site.clients > 0).collect()
 }
 
-/// Defines the availability figures of a period: deadline and time window.
-fn period(run: &Run, during: &str) -> String {
+/// Describes the deadline and time window of a period's availability.
+fn describe_period(run: &CompletedRun, during: &str) -> String {
     let window = run.outcome.availability.iter().find(|figure| figure.during == during);
     let (from_ms, until_ms) = window.map_or((0, 0), |window| (window.from_ms, window.until_ms));
-    let what = match (during, run.plan.faults()) {
+    let name = match (during, run.plan.faults()) {
         ("settled", _) => "once leaders have settled".into(),
-        ("faults", [only]) => format!("during the {}", only.kind.description().title),
+        ("faults", [only]) => format!("during the {}", only.kind.descriptor().title),
         ("faults", _) => "during the faults".into(),
         _ => "in the whole run".into(),
     };
     let [deadline, from, until] =
         [run.scenario.timing.operation_timeout_ms, from_ms, until_ms].map(|ms| ms as f64 / 1e3);
-    format!("requests served within {deadline} s, {what} ({from} s to {until} s)")
+    format!("requests served within {deadline} s, {name} ({from} s to {until} s)")
 }
 
-fn availability(outcome: &Outcome, site: &str, during: &str) -> Cell {
+fn availability(outcome: &RunOutcome, site: &str, during: &str) -> Cell {
     let mut figures = outcome.availability.iter().filter(|figure| figure.site == site && figure.during == during);
-    figures.next().map_or(Cell::plain("-"), |figure| share(figure.served))
+    figures.next().map_or(Cell::plain("-"), |figure| served_percent(figure.served))
 }
 
-/// The share of the offered that was served in time; rounded down, since 100 % must mean every one.
-fn share(Served { offered, served_in_time, .. }: Served) -> Cell {
+/// Formats the percentage of requests served in time. It is rounded down so that 100 % means all of them.
+fn served_percent(OperationCounts { offered, served_in_time, .. }: OperationCounts) -> Cell {
     match (served_in_time * 100).checked_div(offered) {
         Some(percent) => Cell::plain(format!("{percent} % ({served_in_time} of {offered})")),
         None => Cell::plain("-"),
     }
 }
 
-/// Explains two leaders in the timeline of a run in which they did no harm.
-fn stale_leader(run: &Run) -> Option<String> {
-    let Outcome { system, acting_primaries_overlap_s: overlap_s, two_writers_s, linearizable, .. } = &run.outcome;
+/// Returns a note that explains a harmless overlap of two leaders, if the run has one.
+fn stale_leader(run: &CompletedRun) -> Option<String> {
+    let RunOutcome { system, leader_overlap_s: overlap_s, two_writers_s, linearizable, .. } = &run.outcome;
     // A shorter overlap is an ordinary handover.
     (*overlap_s >= 0.05 && *two_writers_s == 0.0 && *linearizable == Some(true)).then(|| {
         format!(
@@ -257,18 +271,19 @@ fn stale_leader(run: &Run) -> Option<String> {
     })
 }
 
-/// For how long two nodes acted as primary of the same keys, and how many operations each acknowledged meanwhile.
-fn two_leaders(run: &Run) -> String {
+/// Describes how long two nodes acted as leader of the same keys, and how many operations each acknowledged in that
+/// time.
+fn two_leaders(run: &CompletedRun) -> String {
     let acknowledged = acknowledged_during(&overlaps(&run.trace), &run.history, &run.trace);
     let each = acknowledged.iter().map(|(node, acks)| format!("; {} served {acks}", run.trace.name(*node)));
-    format!("for {:.1} s{}", run.outcome.acting_primaries_overlap_s, each.collect::<String>())
+    format!("for {:.1} s{}", run.outcome.leader_overlap_s, each.collect::<String>())
 }
 
-/// The verdict, which names each kind of property that was violated.
-fn verdict(run: &Run) -> Cell {
+/// Returns the verdict cell, which names each kind of violated property.
+fn verdict(run: &CompletedRun) -> Cell {
     let outcome = &run.outcome;
     if outcome.verdict == Verdict::Inconclusive {
-        return Cell("inconclusive".into(), Some(Tone::Warn));
+        return Cell("inconclusive".into(), Some(Highlight::Warn));
     }
     let safety = if outcome.violates(CheckName::SplitBrain) { "split-brain" } else { "safety violation" };
     let violated = [
@@ -278,36 +293,39 @@ fn verdict(run: &Run) -> Cell {
     ];
     let violated: Vec<&str> = violated.into_iter().flatten().collect();
     let name = if violated.is_empty() { "pass".into() } else { violated.join(" and ") };
-    let expected = unmet(&run.scenario, outcome).is_empty();
-    Cell::judged(format!("{name}, {}expected", if expected { "as " } else { "not " }), !expected)
+    let expected = unmet_expectations(&run.scenario, outcome).is_empty();
+    Cell::rated(format!("{name}, {}expected", if expected { "as " } else { "not " }), !expected)
 }
 
-/// The certificates, the first differences, and what was not as expected.
-fn evidence(comparison: &Comparison, verbose: bool, style: Style) -> Vec<String> {
+/// Returns the certificates, the first differences and the unmet expectations.
+fn evidence(comparison: &SystemComparison, verbose: bool, style: TerminalStyle) -> Vec<String> {
     let names = &comparison.runs[0].scenario.names;
-    let wrap = |text: &str| wrap(&names.said(text), WIDTH, 2);
+    let wrap = |text: &str| wrap(&names.substitute(text), LINE_WIDTH, 2);
     let mut lines = Vec::new();
     for run in &comparison.runs {
-        let most = if verbose { SHOWN } else { 1 };
-        let found = certificates(&run.outcome, most, if verbose { usize::MAX } else { 1 });
+        let limit = if verbose { MAX_CERTIFICATES_SHOWN } else { 1 };
+        let found = format_certificates(&run.outcome, limit, if verbose { usize::MAX } else { 1 });
         lines.extend(found.iter().map(|text| wrap(&format!("{}, {text}", run.outcome.system))));
     }
     lines.extend(comparison.runs.iter().filter_map(stale_leader).map(|text| wrap(&text)));
     if verbose {
         lines.extend(differences(comparison).iter().map(|text| wrap(text)));
     }
-    for why in &comparison.unexpected {
-        lines.push(style.paint(Tone::Bad, &wrap(&format!("Not as expected: {why}"))));
+    for reason in &comparison.unexpected {
+        lines.push(style.paint(Highlight::Bad, &wrap(&format!("Not as expected: {reason}"))));
     }
-    for why in &comparison.inconclusive {
-        lines.push(style.paint(Tone::Warn, &wrap(&format!("Inconclusive: {why}"))));
+    for reason in &comparison.inconclusive {
+        lines.push(style.paint(Highlight::Warn, &wrap(&format!("Inconclusive: {reason}"))));
     }
     lines
 }
 
-/// The first operations that ended differently; one sentence if both kinds of difference are the same operation.
-fn differences(comparison: &Comparison) -> Vec<String> {
-    let line = |kind: &str, difference: &Difference| format!("First {kind} difference: {}", sentence(difference));
+/// Describes the first operations whose results differ. If both kinds of difference are the same operation, returns one
+/// sentence.
+fn differences(comparison: &SystemComparison) -> Vec<String> {
+    let line = |kind: &str, difference: &OperationDifference| {
+        format!("First {kind} difference: {}", describe_difference(difference))
+    };
     match (&comparison.first_availability_difference, &comparison.first_safety_difference) {
         (Some(availability), Some(safety)) if availability == safety => vec![line("availability and safety", safety)],
         (availability, safety) => {
@@ -317,16 +335,16 @@ fn differences(comparison: &Comparison) -> Vec<String> {
     }
 }
 
-/// Every fault of the schedule, with what its role-named targets were under each system.
-fn faults(runs: &[Run]) -> Vec<String> {
+/// Describes every fault of the schedule, with the host that each role resolved to under each system.
+fn faults(runs: &[CompletedRun]) -> Vec<String> {
     let schedule = runs[0].plan.faults();
     let targets: Vec<_> = runs.iter().map(|run| (run.outcome.system.as_str(), resolved_targets(run))).collect();
-    let one = |(index, fault): (usize, &Fault)| {
-        let until = fault.ends_ms().map_or("the end".into(), |ms| seconds(ms * 1_000_000));
+    let describe = |(index, fault): (usize, &Fault)| {
+        let until = fault.end_ms().map_or("the end".into(), |ms| format_seconds(ms * 1_000_000));
         let mut line = format!(
             "fault {index}: {} from {} to {until}",
-            fault.kind.description().title,
-            seconds(fault.at_ms * 1_000_000)
+            fault.kind.descriptor().title,
+            format_seconds(fault.at_ms * 1_000_000)
         );
         for (system, resolved) in &targets {
             for found in resolved.iter().filter(|resolved| resolved.fault as usize == index) {
@@ -334,9 +352,9 @@ fn faults(runs: &[Run]) -> Vec<String> {
                 line.push_str(&format!(", {target} was {} in {system}", found.host));
             }
         }
-        wrap(&line, WIDTH, 2)
+        wrap(&line, LINE_WIDTH, 2)
     };
-    schedule.iter().enumerate().map(one).collect()
+    schedule.iter().enumerate().map(describe).collect()
 }
 
 #[cfg(test)]
@@ -344,28 +362,28 @@ mod tests {
     use super::*;
     use crate::fixture::{self, SPLIT_BRAIN};
     use schism::check::Violation;
-    use schism::run::compare::judge;
+    use schism::run::compare::compare_runs;
     use snapbox::{assert_data_eq, file};
 
-    fn text(comparison: &Comparison, verbose: bool) -> String {
-        let text = ComparisonReport { comparison, verbose }.to_text(Style::PLAIN);
+    fn text(comparison: &SystemComparison, verbose: bool) -> String {
+        let text = ComparisonReport { comparison, verbose }.to_text(TerminalStyle::PLAIN);
         for line in text.lines() {
-            assert!(line.len() <= WIDTH && line.is_ascii() && line == line.trim_end(), "`{line}`");
+            assert!(line.len() <= LINE_WIDTH && line.is_ascii() && line == line.trim_end(), "`{line}`");
         }
         text
     }
 
     #[test]
-    fn the_compact_form_fits_a_readme_and_the_verbose_form_has_nodes_periods_and_faults() {
+    fn compact_and_verbose_output_match_snapshots() {
         let compact = text(&SPLIT_BRAIN, false);
-        let (table, picture) = compact.split_once("\n\ntime").unwrap();
-        assert!(table.lines().count() <= 22 && picture.lines().count() <= 20, "{compact}");
+        let (table, timeline) = compact.split_once("\n\ntime").unwrap();
+        assert!(table.lines().count() <= 22 && timeline.lines().count() <= 20, "{compact}");
         assert_data_eq!(compact, file!["snapshots/comparison.txt"]);
         assert_data_eq!(text(&SPLIT_BRAIN, true), file!["snapshots/comparison-verbose.txt"]);
     }
 
     #[test]
-    fn the_verdict_tells_safety_from_liveness_and_availability() {
+    fn verdict_distinguishes_safety_liveness_and_availability() {
         let mut run = fixture::failing();
         let violation = run.outcome.violations[0].clone();
         for (checks, expected) in [
@@ -380,30 +398,30 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_too_long_for_its_column_goes_on_below() {
+    fn long_cell_wraps() {
         let cells = || vec![Cell::plain("short"), Cell::plain("20800 ms (n1 577, n2 620, n4 901, n5 12)")];
-        let text = row("two leaders for", cells(), Style::PLAIN);
+        let text = row("two leaders for", cells(), TerminalStyle::PLAIN);
         assert_eq!(text.lines().count(), 2, "{text}");
-        assert!(text.lines().all(|line| line.len() <= WIDTH) && text.contains("n5 12)"), "{text}");
+        assert!(text.lines().all(|line| line.len() <= LINE_WIDTH) && text.contains("n5 12)"), "{text}");
     }
 
     #[test]
-    fn many_certificates_of_one_check_are_counted_not_listed() {
+    fn excess_certificates_are_counted() {
         let mut run = fixture::failing();
         run.outcome.violations = vec![run.outcome.violations[0].clone(); 9];
-        let texts = certificates(&run.outcome, 3, usize::MAX);
+        let texts = format_certificates(&run.outcome, 3, usize::MAX);
         assert_eq!((texts.len(), texts[3].as_str()), (4, "split_brain: and 6 more"));
-        assert_eq!(certificates(&run.outcome, 1, 1).len(), 1);
+        assert_eq!(format_certificates(&run.outcome, 1, 1).len(), 1);
     }
 
     #[test]
-    fn what_is_not_expected_is_said() {
+    fn unmet_expectation_is_reported() {
         let mut run = fixture::passing();
-        run.scenario.expect.get_mut("raft").unwrap().safety = schism::scenario::Safety::SplitBrain;
-        let comparison = judge(&run.scenario.clone(), vec![run]);
+        run.scenario.expect.get_mut("raft").unwrap().safety = schism::scenario::ExpectedSafety::SplitBrain;
+        let comparison = compare_runs(&run.scenario.clone(), vec![run]);
         assert!(!comparison.as_expected);
         let text = text(&comparison, false);
-        assert!(text.contains("Not as expected: raft was to show a certified split-brain"), "{text}");
+        assert!(text.contains("Not as expected: raft was expected to show a certified split-brain"), "{text}");
         assert!(text.contains("pass, not expected"), "{text}");
     }
 }

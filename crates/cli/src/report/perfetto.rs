@@ -1,51 +1,51 @@
-//! A run as a Chrome trace (JSON object format), which ui.perfetto.dev and chrome://tracing open.
+//! Exports a run as a Chrome trace (JSON object format), for ui.perfetto.dev and chrome://tracing.
 //!
-//! A process per host. A node's process shows its roles, its messages, and its other events; a client host's process
-//! has a thread per client, with the operations as slices. A delivered message is a flow from its sender's slice to
-//! its receiver's. Times are simulated microseconds.
+//! Each host is a process. A node's process shows its roles, messages and other events. A client host's process has one
+//! thread per client, with operations as slices. A delivered message is a flow from the sender's slice to the
+//! receiver's. Times are in simulated microseconds.
 
-use schism::history::{Operation, Status};
-use schism::run::Run;
-use schism::trace::{Event, HostId, MessageId, Role, Scope, What};
-use schism_viewer::event::event;
+use schism::history::{Operation, OperationStatus};
+use schism::run::CompletedRun;
+use schism::trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
+use schism_viewer::event::format_event;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Threads of a node; a client's thread is its number behind these.
-const ROLE: u32 = 1;
-const MESSAGES: u32 = 2;
-const EVENTS: u32 = 3;
-const CLIENTS: u32 = 10;
+/// The thread IDs of a node. A client's thread ID is `FIRST_CLIENT_TID` plus its number.
+const ROLE_TID: u32 = 1;
+const MESSAGES_TID: u32 = 2;
+const EVENTS_TID: u32 = 3;
+const FIRST_CLIENT_TID: u32 = 10;
 
-/// How long a message's slice is drawn, in microseconds: a flow needs a slice at either end.
-const SHOWN_US: f64 = 200.0;
+/// The displayed duration of a message's slice, in microseconds. A flow needs a slice at each end.
+const MESSAGE_SLICE_US: f64 = 200.0;
 
-/// The trace and the history of a run.
-pub(crate) fn perfetto(run: &Run) -> String {
+/// Returns the trace and history of a run as Chrome trace JSON.
+pub(crate) fn to_perfetto(run: &CompletedRun) -> String {
     let trace = &run.trace;
     let mut slices = Vec::new();
     for (pid, name) in trace.names.iter().enumerate() {
         slices.push(json!({ "ph": "M", "name": "process_name", "pid": pid, "args": { "name": name } }));
         slices.push(json!({ "ph": "M", "name": "process_sort_index", "pid": pid, "args": { "sort_index": pid } }));
-        for (tid, thread) in [(ROLE, "role"), (MESSAGES, "messages"), (EVENTS, "events")] {
+        for (tid, thread) in [(ROLE_TID, "role"), (MESSAGES_TID, "messages"), (EVENTS_TID, "events")] {
             slices
                 .push(json!({ "ph": "M", "name": "thread_name", "pid": pid, "tid": tid, "args": { "name": thread } }));
         }
     }
-    slices.extend(roles(run));
+    slices.extend(role_slices(run));
     let delivered: BTreeSet<MessageId> = trace
         .events
         .iter()
-        .filter_map(|found| match found.what {
-            What::Deliver { message, .. } => Some(message),
+        .filter_map(|trace_event| match trace_event.kind {
+            EventKind::Deliver { message, .. } => Some(message),
             _ => None,
         })
         .collect();
     let mut handled = BTreeSet::new();
-    for found in &trace.events {
-        slices.extend(of_event(run, found, &delivered, &mut handled));
+    for trace_event in &trace.events {
+        slices.extend(event_slices(run, trace_event, &delivered, &mut handled));
     }
-    slices.extend(run.history.operations.iter().filter_map(|operation| of_operation(run, operation)));
+    slices.extend(run.history.operations.iter().filter_map(|operation| operation_slice(run, operation)));
     json!({ "displayTimeUnit": "ms", "traceEvents": slices }).to_string() + "\n"
 }
 
@@ -57,40 +57,41 @@ fn slice(name: String, host: HostId, tid: u32, from_ns: u64, dur_us: f64) -> Val
     json!({ "ph": "X", "name": name, "pid": host.0, "tid": tid, "ts": us(from_ns), "dur": dur_us })
 }
 
-/// One slice per role that a node held, shard by shard.
-fn roles(run: &Run) -> Vec<Value> {
+/// Returns one slice for each role that a node held in each shard.
+fn role_slices(run: &CompletedRun) -> Vec<Value> {
     let end_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
-    let mut open: BTreeMap<(HostId, Scope), (u64, String)> = BTreeMap::new();
+    let mut open: BTreeMap<(HostId, KeyScope), (u64, String)> = BTreeMap::new();
     let mut slices = Vec::new();
-    let close = |slices: &mut Vec<Value>, (host, scope): (HostId, Scope), (from_ns, name): (u64, String), t_ns: u64| {
-        // Slices of one thread may only nest: each shard has a thread of its own.
-        let tid = match scope {
-            Scope::All => ROLE,
-            Scope::Shard(shard) => CLIENTS + u32::from(shard),
+    let close =
+        |slices: &mut Vec<Value>, (host, scope): (HostId, KeyScope), (from_ns, name): (u64, String), t_ns: u64| {
+            // Slices in one thread must nest, so each shard gets its own thread.
+            let tid = match scope {
+                KeyScope::All => ROLE_TID,
+                KeyScope::Shard(shard) => FIRST_CLIENT_TID + u32::from(shard),
+            };
+            slices.push(slice(name, host, tid, from_ns, us(t_ns - from_ns)));
         };
-        slices.push(slice(name, host, tid, from_ns, us(t_ns - from_ns)));
-    };
     for event in &run.trace.events {
-        match event.what {
-            What::Role { role, scope, term } => {
+        match event.kind {
+            EventKind::Role { role, scope, term } => {
                 if let Some(held) = open.remove(&(event.host, scope)) {
                     close(&mut slices, (event.host, scope), held, event.t_ns);
                 }
                 let name = match role {
-                    Role::Primary => "primary",
+                    Role::Leader => "leader",
                     Role::Candidate => "candidate",
-                    Role::Backup => "backup",
+                    Role::Follower => "follower",
                 };
-                let of = match scope {
-                    Scope::All => String::new(),
-                    Scope::Shard(shard) => format!(" of shard {shard}"),
+                let suffix = match scope {
+                    KeyScope::All => String::new(),
+                    KeyScope::Shard(shard) => format!(" of shard {shard}"),
                 };
-                open.insert((event.host, scope), (event.t_ns, format!("{name}{of}, term {term}")));
+                open.insert((event.host, scope), (event.t_ns, format!("{name}{suffix}, term {term}")));
             }
-            What::Crash => {
+            EventKind::Crash => {
                 let ended: Vec<_> = open.keys().filter(|(host, _)| *host == event.host).copied().collect();
                 for key in ended {
-                    let held = open.remove(&key).expect("it is open");
+                    let held = open.remove(&key).expect("the key should be present");
                     close(&mut slices, key, held, event.t_ns);
                 }
             }
@@ -103,53 +104,60 @@ fn roles(run: &Run) -> Vec<Value> {
     slices
 }
 
-/// An event as a slice or an instant; a message that arrives is a flow, from its sending to its first handling.
-fn of_event(
-    run: &Run,
-    found: &Event,
+/// Converts an event to a slice or an instant. A delivered message also gets a flow from its send to its first
+/// delivery.
+fn event_slices(
+    run: &CompletedRun,
+    trace_event: &Event,
     delivered: &BTreeSet<MessageId>,
     handled: &mut BTreeSet<MessageId>,
 ) -> Vec<Value> {
     let flow = |phase: &str, message: MessageId| {
         json!({
             "ph": phase, "bp": "e", "cat": "message", "name": "message", "id": message.to_string(),
-            "pid": found.host.0, "tid": MESSAGES, "ts": us(found.t_ns),
+            "pid": trace_event.host.0, "tid": MESSAGES_TID, "ts": us(trace_event.t_ns),
         })
     };
-    let shown = |name: String| slice(name, found.host, MESSAGES, found.t_ns, SHOWN_US);
-    match found.what {
-        What::Send { to, message, class, .. } => {
-            let sent = shown(format!("{class} {message} to {}", run.trace.name(to)));
+    let message_slice = |name: String| slice(name, trace_event.host, MESSAGES_TID, trace_event.t_ns, MESSAGE_SLICE_US);
+    match trace_event.kind {
+        EventKind::Send { to, message, class, .. } => {
+            let sent = message_slice(format!("{class} {message} to {}", run.trace.name(to)));
             std::iter::once(sent).chain(delivered.contains(&message).then(|| flow("s", message))).collect()
         }
-        What::Deliver { from, message, class } => {
-            let got = shown(format!("{class} {message} from {}", run.trace.name(from)));
-            std::iter::once(got).chain(handled.insert(message).then(|| flow("f", message))).collect()
+        EventKind::Deliver { from, message, class } => {
+            let received = message_slice(format!("{class} {message} from {}", run.trace.name(from)));
+            std::iter::once(received).chain(handled.insert(message).then(|| flow("f", message))).collect()
         }
-        What::Role { .. } | What::Invoke { .. } | What::Ok { .. } | What::Fail { .. } | What::Info { .. } => Vec::new(),
+        EventKind::Role { .. }
+        | EventKind::Invoke { .. }
+        | EventKind::Ok { .. }
+        | EventKind::Fail { .. }
+        | EventKind::Info { .. } => Vec::new(),
         _ => {
-            let text = event(&run.trace, found);
-            // Without its time and host, which the position of the mark shows.
+            let text = format_event(&run.trace, trace_event);
+            // Strip the time and host, which the marker's position already shows.
             let name = text.splitn(4, ' ').nth(3).unwrap_or(&text).to_owned();
-            vec![json!({ "ph": "i", "s": "t", "name": name, "pid": found.host.0, "tid": EVENTS, "ts": us(found.t_ns) })]
+            vec![
+                json!({ "ph": "i", "s": "t", "name": name, "pid": trace_event.host.0, "tid": EVENTS_TID, "ts": us(trace_event.t_ns) }),
+            ]
         }
     }
 }
 
-fn of_operation(run: &Run, operation: &Operation) -> Option<Value> {
+fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
     let site = *run.scenario.client_sites().get(operation.client as usize)?;
     let host = run.plan.world.topology.sites.get(site)?.clients?;
     let end = match operation.status {
-        Status::Ok { outcome, by } => {
+        OperationStatus::Ok { outcome, by } => {
             let by = by.map_or(String::new(), |by| format!(" at {}", run.trace.name(by.node)));
             format!("{outcome}{by}")
         }
-        Status::Fail => "failed".into(),
-        Status::Info => "unknown".into(),
+        OperationStatus::Fail => "failed".into(),
+        OperationStatus::Info => "unknown".into(),
     };
     let name = format!("#{} {}: {end}", operation.id, operation.op);
     let dur_us = us(operation.end_ns - operation.start_ns);
-    Some(slice(name, host, CLIENTS + operation.client, operation.start_ns, dur_us))
+    Some(slice(name, host, FIRST_CLIENT_TID + operation.client, operation.start_ns, dur_us))
 }
 
 #[cfg(test)]
@@ -159,27 +167,29 @@ mod tests {
     #[test]
     fn every_operation_is_a_slice_and_every_flow_has_both_ends() {
         let mut run = crate::fixture::failing();
-        run.trace.events.retain(|event| !matches!(event.what, What::Send { .. } | What::Deliver { .. }));
+        run.trace.events.retain(|event| !matches!(event.kind, EventKind::Send { .. } | EventKind::Deliver { .. }));
         let message = MessageId { host: HostId(1), number: 1 };
         let class = schism::trace::MessageKind::Replicate;
-        let sent = What::Send { to: HostId(2), message, class, cause: None, payload: 0 };
-        let got = What::Deliver { from: HostId(1), message, class };
-        for (t_ns, host, what) in [(5, 1, sent), (6, 2, got), (7, 2, got)] {
-            run.trace.events.push(Event { t_ns, host: HostId(host), seq: 0, what });
+        let sent = EventKind::Send { to: HostId(2), message, class, cause: None, payload: 0 };
+        let delivered = EventKind::Deliver { from: HostId(1), message, class };
+        for (t_ns, host, kind) in [(5, 1, sent), (6, 2, delivered), (7, 2, delivered)] {
+            run.trace.events.push(Event { t_ns, host: HostId(host), seq: 0, kind });
         }
         run.trace.sort();
-        let read: Value = serde_json::from_str(&perfetto(&run)).unwrap();
-        let of = |phase: &str| {
+        let read: Value = serde_json::from_str(&to_perfetto(&run)).unwrap();
+        let with_phase = |phase: &str| {
             let slices = read["traceEvents"].as_array().unwrap();
             slices.iter().filter(|slice| slice["ph"] == phase).cloned().collect::<Vec<_>>()
         };
-        let operations = of("X").iter().filter(|slice| slice["name"].as_str().unwrap().starts_with('#')).count();
+        let operations =
+            with_phase("X").iter().filter(|slice| slice["name"].as_str().unwrap().starts_with('#')).count();
         assert_eq!(operations, run.history.operations.len());
-        assert_eq!((of("s").len(), of("f").len()), (1, 1), "a doubled message is one flow");
-        assert_eq!(of("s")[0]["id"], of("f")[0]["id"]);
-        let primaries = of("X").iter().filter(|slice| slice["name"].as_str().unwrap().starts_with("primary")).count();
+        assert_eq!((with_phase("s").len(), with_phase("f").len()), (1, 1), "a duplicated message should be one flow");
+        assert_eq!(with_phase("s")[0]["id"], with_phase("f")[0]["id"]);
+        let leaders =
+            with_phase("X").iter().filter(|slice| slice["name"].as_str().unwrap().starts_with("leader")).count();
         let promotions =
-            run.trace.events.iter().filter(|event| matches!(event.what, What::Role { role: Role::Primary, .. }));
-        assert!(primaries >= 2 && primaries == promotions.count(), "{primaries}");
+            run.trace.events.iter().filter(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }));
+        assert!(leaders >= 2 && leaders == promotions.count(), "{leaders}");
     }
 }

@@ -1,77 +1,83 @@
-//! A recorded run compared with the same run today.
+//! The reports of a replay, which compare a recording with a new run.
 
-use super::model::{Report, Text};
-use crate::recordings::build;
+use super::render::{Report, TextBuilder};
+use crate::recordings::build_id;
 use schism::report::recording::RecordedTrace;
-use schism::run::{Outcome, Run, Verdict};
-use schism::scenario::Recorded;
+use schism::run::{CompletedRun, RunOutcome, Verdict};
+use schism::scenario::RecordedVerdict;
 use schism_viewer::event;
-use schism_viewer::style::{Tone, count};
+use schism_viewer::style::{Highlight, pluralize};
 use serde::Serialize;
 
-/// How a replay differs from its recording.
+/// The result of comparing a replay with its recording.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum ReplayResult {
+pub(crate) enum ReplayStatus {
     /// Every event, verdict and counter is the same.
     Identical,
-    /// The verdict is the same, the events are not.
+    /// The verdict is the same, but the events differ.
     Diverged,
-    /// Other checks fail than were recorded.
+    /// Different checks fail than in the recording.
     DifferentViolation,
-    /// No check fails now, unlike in the recording.
+    /// The run now passes.
     Passes,
-    /// The run proves nothing now, unlike the recording.
+    /// The run is now inconclusive.
     Inconclusive,
-    /// It cannot be run: the file is wrong, or the harness fails.
+    /// The file is invalid or the harness failed.
     #[default]
     Unreadable,
 }
 
-impl ReplayResult {
-    /// Additional failed checks do not make a different violation: a newer version checks more.
-    fn new(recorded: &Recorded, now: &Outcome) -> ReplayResult {
-        let failed = now.failed_checks();
-        let is_there = !recorded.checks.is_empty() && recorded.checks.iter().all(|check| failed.contains(check));
-        match now.verdict {
-            _ if recorded.digest == now.digest => ReplayResult::Identical,
-            Verdict::Violation if is_there => ReplayResult::Diverged,
-            Verdict::Violation => ReplayResult::DifferentViolation,
-            verdict if recorded.verdict == verdict.name() => ReplayResult::Diverged,
-            Verdict::Pass => ReplayResult::Passes,
-            Verdict::Inconclusive => ReplayResult::Inconclusive,
+impl ReplayStatus {
+    /// Classifies a replay. Additional failed checks do not count as a different violation, because a newer version may
+    /// check more.
+    fn new(recorded: &RecordedVerdict, replayed: &RunOutcome) -> ReplayStatus {
+        let failed = replayed.failed_checks();
+        let is_reproduced = !recorded.checks.is_empty() && recorded.checks.iter().all(|check| failed.contains(check));
+        match replayed.verdict {
+            _ if recorded.digest == replayed.digest => ReplayStatus::Identical,
+            Verdict::Violation if is_reproduced => ReplayStatus::Diverged,
+            Verdict::Violation => ReplayStatus::DifferentViolation,
+            verdict if recorded.verdict == verdict.name() => ReplayStatus::Diverged,
+            Verdict::Pass => ReplayStatus::Passes,
+            Verdict::Inconclusive => ReplayStatus::Inconclusive,
         }
     }
 
-    /// Whether the run still ends as recorded.
+    /// Returns `true` if the run still has its recorded verdict.
     pub(crate) fn is_as_recorded(self) -> bool {
-        matches!(self, ReplayResult::Identical | ReplayResult::Diverged)
+        matches!(self, ReplayStatus::Identical | ReplayStatus::Diverged)
     }
 }
 
-/// The failed checks of a recording, or else its verdict.
-pub(crate) fn headline(recorded: &Recorded) -> String {
+/// Returns the failed checks of a recording, or its verdict if there are none.
+pub(crate) fn headline(recorded: &RecordedVerdict) -> String {
     if recorded.checks.is_empty() { recorded.verdict.clone() } else { recorded.checks.join(", ") }
 }
 
-/// The replay of one file, as an entry in a list.
+/// The result for one file in a batch of replays.
 #[derive(Default, Serialize)]
 pub(crate) struct ReplayEntry {
     pub file: String,
-    pub result: ReplayResult,
-    pub why: Option<String>,
+    pub result: ReplayStatus,
+    pub reason: Option<String>,
     pub first_diverging_event: Option<String>,
     pub same_build: Option<bool>,
-    pub refreshed: bool,
+    pub updated: bool,
 }
 
 impl ReplayEntry {
-    /// Compares a run with its recording; `trace` is the one beside the file.
-    pub(crate) fn new(file: &str, recorded: &Recorded, now: &Run, trace: Option<RecordedTrace>) -> ReplayEntry {
-        let result = ReplayResult::new(recorded, &now.outcome);
-        let same_build = trace.as_ref().map(|recorded| recorded.build == build());
-        let differs = |recorded: RecordedTrace| event::what_differs(&recorded.trace, &now.trace);
-        let first_diverging_event = trace.filter(|_| result != ReplayResult::Identical).map(differs);
+    /// Compares a run with its recording. `trace` is the recorded trace, if available.
+    pub(crate) fn new(
+        file: &str,
+        recorded: &RecordedVerdict,
+        replayed: &CompletedRun,
+        trace: Option<RecordedTrace>,
+    ) -> ReplayEntry {
+        let result = ReplayStatus::new(recorded, &replayed.outcome);
+        let same_build = trace.as_ref().map(|recorded| recorded.build == build_id());
+        let differs = |recorded: RecordedTrace| event::describe_digest_mismatch(&recorded.trace, &replayed.trace);
+        let first_diverging_event = trace.filter(|_| result != ReplayStatus::Identical).map(differs);
         ReplayEntry { file: file.into(), result, first_diverging_event, same_build, ..ReplayEntry::default() }
     }
 }
@@ -79,32 +85,32 @@ impl ReplayEntry {
 impl Report for ReplayEntry {
     const KIND: &str = "replay";
 
-    fn describe(&self, text: &mut Text) {
+    fn describe(&self, text: &mut TextBuilder) {
         let (tone, word) = match self.result {
-            ReplayResult::Identical => (Tone::Good, "identical"),
-            ReplayResult::Diverged => (Tone::Warn, "diverged"),
-            ReplayResult::Unreadable => (Tone::Bad, "unreadable"),
-            _ => (Tone::Bad, "changed"),
+            ReplayStatus::Identical => (Highlight::Good, "identical"),
+            ReplayStatus::Diverged => (Highlight::Warn, "diverged"),
+            ReplayStatus::Unreadable => (Highlight::Bad, "unreadable"),
+            _ => (Highlight::Bad, "changed"),
         };
-        let refreshed = if self.refreshed { " (refreshed)" } else { "" };
-        text.line(format!("{} {}{refreshed}", text.style.paint(tone, &format!("{word:<10}")), self.file));
-        for remark in self.why.iter().chain(&self.first_diverging_event) {
+        let updated = if self.updated { " (updated)" } else { "" };
+        text.line(format!("{} {}{updated}", text.style.paint(tone, &format!("{word:<10}")), self.file));
+        for remark in self.reason.iter().chain(&self.first_diverging_event) {
             text.row(11, "", remark);
         }
     }
 }
 
-/// The replay of one file, below the outcome of its run.
+/// The result of a single replay, printed below the run's outcome.
 #[derive(Serialize)]
 pub(crate) struct ReplayVerdict {
     #[serde(flatten)]
     pub entry: ReplayEntry,
-    /// What was recorded, in a few words.
+    /// A short description of the recorded result.
     #[serde(skip)]
     pub recorded: String,
-    /// Whether the system, the seed or the simulator is not the recorded one.
+    /// Whether the system, seed or simulator was overridden.
     #[serde(skip)]
-    pub is_other_run: bool,
+    pub is_overridden: bool,
     /// Whether a run of the system is a function of its seed.
     #[serde(skip)]
     pub is_deterministic: bool,
@@ -113,25 +119,27 @@ pub(crate) struct ReplayVerdict {
 impl Report for ReplayVerdict {
     const KIND: &str = ReplayEntry::KIND;
 
-    fn describe(&self, text: &mut Text) {
+    fn describe(&self, text: &mut TextBuilder) {
         let ReplayVerdict { entry, recorded, .. } = self;
         text.line(match entry.result {
-            ReplayResult::Identical => "identical: every event, verdict and counter is as recorded".into(),
-            ReplayResult::Diverged => format!("diverged: the verdict is as recorded ({recorded}), the events are not"),
-            ReplayResult::DifferentViolation => format!("different violation: recorded was {recorded}"),
-            ReplayResult::Passes => format!("passes now: recorded was {recorded}"),
-            ReplayResult::Inconclusive => format!("inconclusive now: recorded was {recorded}"),
-            ReplayResult::Unreadable => format!("cannot be run now: recorded was {recorded}"),
+            ReplayStatus::Identical => "identical: all events, verdicts and counters match the recording".into(),
+            ReplayStatus::Diverged => {
+                format!("diverged: the verdict is as recorded ({recorded}), but the events differ")
+            }
+            ReplayStatus::DifferentViolation => format!("different violation (recorded: {recorded})"),
+            ReplayStatus::Passes => format!("now passes (recorded: {recorded})"),
+            ReplayStatus::Inconclusive => format!("now inconclusive (recorded: {recorded})"),
+            ReplayStatus::Unreadable => format!("cannot be run (recorded: {recorded})"),
         });
-        if entry.result == ReplayResult::Identical || self.is_other_run {
+        if entry.result == ReplayStatus::Identical || self.is_overridden {
             return;
         }
-        let unknown = "no trace is beside the file, so the first event that differs is not known";
+        let unknown = "the first differing event is unknown because the recording has no trace file";
         text.line(entry.first_diverging_event.as_deref().unwrap_or(unknown));
         if !self.is_deterministic {
-            text.line("in real time no two runs are the same");
+            text.line("real-time runs are not deterministic");
         } else if entry.same_build == Some(true) {
-            text.line("this very build made the recording: that is nondeterminism");
+            text.line("not deterministic: the recording was made by this same build");
         }
     }
 }
@@ -144,18 +152,18 @@ pub(crate) struct ReplayTotals {
     diverged: u64,
     pub changed: u64,
     pub unreadable: u64,
-    refreshed: u64,
+    updated: u64,
 }
 
 impl ReplayTotals {
     /// Counts one file.
     pub(crate) fn add(&mut self, entry: &ReplayEntry) {
         self.files += 1;
-        self.refreshed += u64::from(entry.refreshed);
+        self.updated += u64::from(entry.updated);
         match entry.result {
-            ReplayResult::Identical => self.identical += 1,
-            ReplayResult::Diverged => self.diverged += 1,
-            ReplayResult::Unreadable => self.unreadable += 1,
+            ReplayStatus::Identical => self.identical += 1,
+            ReplayStatus::Diverged => self.diverged += 1,
+            ReplayStatus::Unreadable => self.unreadable += 1,
             _ => self.changed += 1,
         }
     }
@@ -164,10 +172,10 @@ impl ReplayTotals {
 impl Report for ReplayTotals {
     const KIND: &str = "replays";
 
-    fn describe(&self, text: &mut Text) {
-        let ReplayTotals { files, identical, diverged, changed, unreadable, refreshed } = *self;
-        let refreshed = if refreshed > 0 { format!(", {refreshed} refreshed") } else { String::new() };
+    fn describe(&self, text: &mut TextBuilder) {
+        let ReplayTotals { files, identical, diverged, changed, unreadable, updated } = *self;
+        let updated = if updated > 0 { format!(", {updated} updated") } else { String::new() };
         let counts = format!("{identical} identical, {diverged} diverged, {changed} changed, {unreadable} unreadable");
-        text.paragraph(None, format!("{}: {counts}{refreshed}", count(files, "file")));
+        text.paragraph(None, format!("{}: {counts}{updated}", pluralize(files, "file")));
     }
 }

@@ -1,43 +1,43 @@
-//! A trace as a log with vector clocks, for ShiViz (bestchai.bitbucket.io/shiviz) and its kin.
+//! Exports a trace as a log with vector clocks, for ShiViz (bestchai.bitbucket.io/shiviz) and similar tools.
 //!
-//! Two lines an event: what happened, then host and clock. Of a file that is chosen, ShiViz takes the first line as the
-//! expression that reads events, and the second as the one that parts executions, of which there is one here. The expression is
-//! its default, so that the text can be pasted as well.
+//! Each event takes two lines: its description, then its host and clock. ShiViz reads the first line of an uploaded
+//! file as the event regex and the second as the execution delimiter, which is empty here. The regex is ShiViz's
+//! default, so the text can also be pasted.
 //!
-//! A host's own count goes up by one per event; the receiver of a message merges the clock that its sender had when it sent the
-//! message. That is the happened-before relation of Lamport (1978) in the form of Fidge and Mattern (1988).
+//! A host increments its own counter for each event, and the receiver of a message merges the clock that the sender had
+//! when sending it. This is Lamport's happened-before relation (1978), in the form of Fidge and Mattern (1988).
 
-use schism::trace::{MessageId, Trace, What};
-use schism_viewer::event::event;
+use schism::trace::{EventKind, MessageId, Trace};
+use schism_viewer::event::format_event;
 use std::collections::BTreeMap;
 
-/// What ShiViz reads from the first two lines of a file.
-const EXPRESSIONS: &str = "(?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})\n\n";
+/// The two header lines: the event regex and an empty execution delimiter.
+const HEADER: &str = "(?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})\n\n";
 
-/// How many events of each host an event may depend on, by index of the host.
-type Clock = Vec<u64>;
+/// A vector clock, indexed by host.
+type VectorClock = Vec<u64>;
 
-/// All events of a sorted trace, each with its vector clock.
-pub(crate) fn shiviz(trace: &Trace) -> String {
-    let mut clocks: Vec<Clock> = vec![vec![0; trace.names.len()]; trace.names.len()];
-    let mut sent: BTreeMap<MessageId, Clock> = BTreeMap::new();
-    let mut text = EXPRESSIONS.to_owned();
-    for found in &trace.events {
-        let own = found.host.index();
-        if let What::Deliver { message, .. } | What::Discard { message, .. } = found.what
+/// Formats all events of a sorted trace with their vector clocks.
+pub(crate) fn to_shiviz(trace: &Trace) -> String {
+    let mut clocks: Vec<VectorClock> = vec![vec![0; trace.names.len()]; trace.names.len()];
+    let mut sent: BTreeMap<MessageId, VectorClock> = BTreeMap::new();
+    let mut text = HEADER.to_owned();
+    for trace_event in &trace.events {
+        let own = trace_event.host.index();
+        if let EventKind::Deliver { message, .. } | EventKind::Discard { message, .. } = trace_event.kind
             && let Some(known) = sent.get(&message)
         {
             clocks[own].iter_mut().zip(known).for_each(|(mine, theirs)| *mine = (*mine).max(*theirs));
         }
         clocks[own][own] += 1;
-        if let What::Send { message, .. } = found.what {
+        if let EventKind::Send { message, .. } = trace_event.kind {
             sent.insert(message, clocks[own].clone());
         }
         let known = clocks[own].iter().zip(&trace.names).filter(|(count, _)| **count > 0);
         let clock: Vec<String> = known.map(|(count, name)| format!("\"{name}\":{count}")).collect();
-        // A program's own words may hold what ends a line.
-        let what = event(trace, found).replace(['\n', '\r', '\u{2028}', '\u{2029}'], " ");
-        text.push_str(&format!("{what}\n{} {{{}}}\n", trace.name(found.host), clock.join(", ")));
+        // Text from an external program may contain line terminators.
+        let description = format_event(trace, trace_event).replace(['\n', '\r', '\u{2028}', '\u{2029}'], " ");
+        text.push_str(&format!("{description}\n{} {{{}}}\n", trace.name(trace_event.host), clock.join(", ")));
     }
     text
 }
@@ -48,21 +48,21 @@ mod tests {
     use schism::trace::{Event, HostId, MessageKind};
 
     #[test]
-    fn a_receiver_knows_what_the_sender_knew_and_nothing_later() {
+    fn receiver_merges_sender_clock_as_of_send() {
         let message = MessageId { host: HostId(1), number: 1 };
         let class = MessageKind::Vote;
         let steps = [
-            (1, What::Start),
-            (1, What::Send { to: HostId(2), message, class, cause: None, payload: 0 }),
-            (1, What::Pause),
-            (2, What::Start),
-            (2, What::Deliver { from: HostId(1), message, class }),
+            (1, EventKind::Start),
+            (1, EventKind::Send { to: HostId(2), message, class, cause: None, payload: 0 }),
+            (1, EventKind::Pause),
+            (2, EventKind::Start),
+            (2, EventKind::Deliver { from: HostId(1), message, class }),
         ];
-        let event = |(seq, (host, what)): (usize, (u16, What))| Event {
+        let event = |(seq, (host, kind)): (usize, (u16, EventKind))| Event {
             t_ns: seq as u64,
             host: HostId(host),
             seq: seq as u32,
-            what,
+            kind,
         };
         let trace = Trace {
             names: ["world", "n1", "n2"].map(String::from).to_vec(),
@@ -70,7 +70,7 @@ mod tests {
             events: steps.into_iter().enumerate().map(event).collect(),
             ..Trace::default()
         };
-        let text = shiviz(&trace);
+        let text = to_shiviz(&trace);
         assert_eq!(text.lines().take(2).collect::<Vec<_>>(), [r"(?<event>.*)\n(?<host>\S*) (?<clock>{.*})", ""]);
         let clocks: Vec<&str> = text.lines().skip(3).step_by(2).collect();
         assert_eq!(

@@ -1,24 +1,24 @@
 //! The result of shrinking a run.
 
-use super::model::{Report, Text};
+use super::render::{Report, TextBuilder};
 use crate::recordings::replay_command;
-use schism::fault::words;
+use schism::fault::format;
 use schism::kv::Op;
-use schism::scenario::{Explicit, Scenario, ScriptedOp};
-use schism::shrink::{Necessity, Shrunk};
-use schism_viewer::style::{Tone, count};
+use schism::scenario::{ExplicitRun, Scenario, ScriptedOp};
+use schism::shrink::{FaultNecessity, ShrinkResult};
+use schism_viewer::style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 use std::path::Path;
 
-/// How many operations and message faults are shown; the file has them all.
-const SHOWN: usize = 20;
+/// The maximum number of items to print per list. The recording contains all of them.
+const MAX_LISTED_ITEMS: usize = 20;
 
-/// A shrunk run and its file.
+/// The report of a shrunk run.
 pub(crate) struct ShrinkReport<'a> {
     /// The check that still fails.
     pub check: &'a str,
-    pub shrunk: &'a Shrunk,
+    pub shrunk: &'a ShrinkResult,
     /// Wall-clock seconds that shrinking took.
     pub elapsed_s: f64,
     /// Wall-clock seconds that a replay takes; `None` for a run that panics.
@@ -26,15 +26,15 @@ pub(crate) struct ShrinkReport<'a> {
     pub file: &'a Path,
 }
 
-/// The explicit form, which every shrunk scenario has.
-pub(crate) fn form(scenario: &Scenario) -> &Explicit {
-    scenario.explicit.as_ref().expect("shrinking yields explicit forms")
+/// Returns the explicit run, which every shrunk scenario has.
+pub(crate) fn explicit_run(scenario: &Scenario) -> &ExplicitRun {
+    scenario.explicit.as_ref().expect("a shrunk scenario should have an explicit run")
 }
 
 impl ShrinkReport<'_> {
-    /// Each count with its name, before and after.
+    /// Returns each count's name and its value before and after shrinking.
     fn counts(&self) -> [(&'static str, usize, usize); 6] {
-        let Shrunk { before, after, .. } = self.shrunk;
+        let ShrinkResult { before, after, .. } = self.shrunk;
         [
             ("faults", before.faults, after.faults),
             ("message_faults", before.message_faults, after.message_faults),
@@ -48,12 +48,12 @@ impl ShrinkReport<'_> {
 
 impl Serialize for ShrinkReport<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Shrunk { scenario, before, after, sentence, necessity, trials, finished } = self.shrunk;
+        let ShrinkResult { scenario, before, after, explanation, necessity, trials, finished } = self.shrunk;
         let mut line = json!({
-            "scenario": scenario.name, "system": form(scenario).system, "seed": form(scenario).seed, "check": self.check,
+            "scenario": scenario.name, "system": explicit_run(scenario).system, "seed": explicit_run(scenario).seed, "check": self.check,
             "duration_before_ms": before.duration_ms, "duration_after_ms": after.duration_ms,
             "trials": trials, "finished": finished, "elapsed_s": self.elapsed_s, "replay_s": self.replay_s,
-            "certificate": sentence, "necessity": necessity, "file": self.file.display().to_string(),
+            "certificate": explanation, "necessity": necessity, "file": self.file.display().to_string(),
         });
         for (name, before, after) in self.counts() {
             line[format!("{name}_before")] = before.into();
@@ -66,11 +66,14 @@ impl Serialize for ShrinkReport<'_> {
 impl Report for ShrinkReport<'_> {
     const KIND: &'static str = "shrink";
 
-    fn describe(&self, text: &mut Text) {
+    fn describe(&self, text: &mut TextBuilder) {
         let ShrinkReport { check, shrunk, .. } = self;
-        let (scenario, explicit) = (&shrunk.scenario, form(&shrunk.scenario));
-        let Explicit { system, seed, .. } = explicit;
-        text.paragraph(Tone::Strong, format!("{} under {system}, seed {seed}: {check} kept", scenario.name));
+        let (scenario, explicit) = (&shrunk.scenario, explicit_run(&shrunk.scenario));
+        let ExplicitRun { system, seed, .. } = explicit;
+        text.paragraph(
+            Highlight::Strong,
+            format!("{} under {system}, seed {seed}: {check} still fails", scenario.name),
+        );
         text.line(format!("  {:<14}{:>8}{:>10}", "", "before", "after"));
         for (name, before, after) in self.counts() {
             text.line(format!("  {:<14}{before:>8}{after:>10}", name.replace('_', " ")));
@@ -78,51 +81,60 @@ impl Report for ShrinkReport<'_> {
         let [before, after] = [shrunk.before, shrunk.after].map(|size| size.duration_ms as f64 / 1000.0);
         text.line(format!("  {:<12}{before:>10.3}{after:>10.3}", "seconds"));
         if !shrunk.finished {
-            text.line("the budget ended before nothing more could be left out; --budget takes more");
+            text.line("the budget ran out before the run was minimal; raise --budget");
         }
         let sites = scenario.sites.iter().map(|site| {
-            format!("{}, {} and {}", site.name, count(site.nodes.into(), "node"), count(site.clients.into(), "client"))
+            format!(
+                "{}, {} and {}",
+                site.name,
+                pluralize(site.nodes.into(), "node"),
+                pluralize(site.clients.into(), "client")
+            )
         });
         text.entry(None, "sites: ", sites.collect::<Vec<_>>().join("; "), 2);
         list(text, "faults", explicit.schedule.iter().map(ToString::to_string).collect());
         let (topology, message_faults) = (scenario.topology(), explicit.message_faults.iter().flatten());
-        list(text, "message faults", message_faults.map(|fault| words::message_fault(fault, &topology)).collect());
-        list(text, "operations", explicit.script.iter().map(|op| operation(op, scenario)).collect());
+        list(
+            text,
+            "message faults",
+            message_faults.map(|fault| format::format_message_fault(fault, &topology)).collect(),
+        );
+        list(text, "operations", explicit.script.iter().map(|op| describe_operation(op, scenario)).collect());
         if explicit.script.is_empty() {
             let closing =
-                "none of the script's; the get and put of each client that close a run, and the final reads, show it";
+                "none from the script; each client's closing get and put and the final reads show the violation";
             text.entry(None, "operations: ", closing, 2);
         }
-        if let Some(sentence) = &shrunk.sentence {
-            text.paragraph(Tone::Bad, format!("{check}: {sentence}"));
+        if let Some(sentence) = &shrunk.explanation {
+            text.paragraph(Highlight::Bad, format!("{check}: {sentence}"));
         }
         if !shrunk.necessity.is_empty() {
-            text.line("without each of them, alone:");
+            text.line("result of removing each one:");
         }
-        for Necessity { what, without, needed } in &shrunk.necessity {
-            let (tone, remark) = if *needed { (Tone::Good, "") } else { (Tone::Warn, " (not needed)") };
-            text.item(tone, format!("{what}: {without}{remark}"));
+        for FaultNecessity { description, verdict_without, needed } in &shrunk.necessity {
+            let (tone, remark) = if *needed { (Highlight::Good, "") } else { (Highlight::Warn, " (not needed)") };
+            text.item(tone, format!("{description}: {verdict_without}{remark}"));
         }
-        text.line(format!("again: {}", replay_command(self.file)));
+        text.line(format!("reproduce: {}", replay_command(self.file)));
     }
 }
 
-fn list(text: &mut Text, name: &str, items: Vec<String>) {
+fn list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
     if !items.is_empty() {
         text.line(format!("{name}:"));
     }
-    items.iter().take(SHOWN).for_each(|item| text.item(None, item));
-    if items.len() > SHOWN {
-        text.item(None, format!("and {} more", items.len() - SHOWN));
+    items.iter().take(MAX_LISTED_ITEMS).for_each(|item| text.item(None, item));
+    if items.len() > MAX_LISTED_ITEMS {
+        text.item(None, format!("and {} more", items.len() - MAX_LISTED_ITEMS));
     }
 }
 
-fn operation(op: &ScriptedOp, scenario: &Scenario) -> String {
+fn describe_operation(op: &ScriptedOp, scenario: &Scenario) -> String {
     let site = scenario.client_sites().get(op.client as usize).map_or("?", |site| &scenario.sites[*site].name);
     let (s, ms) = (op.at_us / 1_000_000, op.at_us / 1000 % 1000);
-    let what = match op.op {
-        Op::Cas { key, new, .. } if !op.fixed_expectation => format!("cas {key} from what it saw last to {new}"),
+    let description = match op.op {
+        Op::Cas { key, new, .. } if !op.fixed_expectation => format!("cas {key} from the last value seen to {new}"),
         op => op.to_string(),
     };
-    format!("#{} of client {} ({site}): {what}, at {s}.{ms:03} s", op.id, op.client)
+    format!("#{} of client {} ({site}): {description}, at {s}.{ms:03} s", op.id, op.client)
 }

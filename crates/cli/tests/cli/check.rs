@@ -1,6 +1,6 @@
-//! `schism check` and `schism export`: reads external histories and writes external formats.
+//! Tests of `schism check` and `schism export` with external history formats.
 
-use super::folder::Folder;
+use super::test_dir::TestDir;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
@@ -13,8 +13,8 @@ const VALID: &str = r#"{"id":0,"client":1,"key":7,"op":"put","val":17,"start":0,
 
 const STALE: &str = "client 3 read 17 at 10 ns, but 21 had replaced it at 9 ns, and both writes were acknowledged.";
 
-/// The output without its line breaks.
-fn said(text: &str) -> String {
+/// Collapses all whitespace, including line breaks, to single spaces.
+fn unwrapped(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -23,109 +23,109 @@ fn stale() -> String {
 }
 
 #[test]
-fn a_verdict_is_an_exit_code_and_a_line_of_json() {
-    let folder = Folder::new();
-    folder.write("valid.jsonl", VALID);
-    folder.write("stale.jsonl", &stale());
+fn verdict_is_reported_by_exit_code_and_json() {
+    let dir = TestDir::new();
+    dir.write("valid.jsonl", VALID);
+    dir.write("stale.jsonl", &stale());
     for (file, code, verdict) in [("valid.jsonl", 0, "linearizable"), ("stale.jsonl", 1, "violation")] {
-        let ran = folder.run(&format!("check {file} --verify --format json"));
-        assert_eq!(ran.code, code, "{}{}", ran.out, ran.err);
-        let line = ran.last();
+        let output = dir.run(&format!("check {file} --verify --format json"));
+        assert_eq!(output.code, code, "{}{}", output.out, output.err);
+        let line = output.last();
         assert_eq!((line["kind"].as_str(), line["verdict"].as_str()), (Some("check"), Some(verdict)));
         assert_eq!((line["file"].as_str(), line["operations"].as_u64()), (Some(file), Some(3)));
         assert!(line["read_s"].is_f64() && line["check_s"].is_f64() && line["verified"] == true, "{line}");
     }
-    let both = folder.run("check valid.jsonl stale.jsonl --format json");
+    let both = dir.run("check valid.jsonl stale.jsonl --format json");
     assert_eq!((both.code, both.last()["violations"].as_u64()), (1, Some(1)));
 }
 
 #[test]
-fn a_violation_is_explained_and_drawn() {
-    let folder = Folder::new();
-    folder.write("stale.jsonl", &stale());
-    let ran = folder.run("check stale.jsonl --ascii --svg stale.svg");
-    assert!(said(&ran.out).contains(STALE), "{}", ran.out);
-    assert!(ran.out.contains("|--") && ran.out.contains("get k7 -> 17"), "{}", ran.out);
-    assert!(ran.out.is_ascii(), "{}", ran.out);
-    assert!(folder.read("stale.svg").contains("</svg>"));
-    assert!(ran.out.lines().all(|line| line.len() <= 80), "{}", ran.out);
+fn violation_is_explained_in_text_and_svg() {
+    let dir = TestDir::new();
+    dir.write("stale.jsonl", &stale());
+    let output = dir.run("check stale.jsonl --ascii --svg stale.svg");
+    assert!(unwrapped(&output.out).contains(STALE), "{}", output.out);
+    assert!(output.out.contains("|--") && output.out.contains("get k7 -> 17"), "{}", output.out);
+    assert!(output.out.is_ascii(), "{}", output.out);
+    assert!(dir.read("stale.svg").contains("</svg>"));
+    assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
 }
 
 #[test]
-fn a_spent_budget_is_inconclusive() {
-    let folder = Folder::new();
-    folder.write("twice.jsonl", &VALID.replace("\"val\":21", "\"val\":17").replace("\"out\":21", "\"out\":17"));
-    assert_eq!(folder.run("check twice.jsonl").code, 0);
-    let ran = folder.run("check twice.jsonl --check-steps 1 --format json");
-    assert_eq!((ran.code, ran.last()["verdict"].as_str()), (2, Some("unknown")));
+fn exhausted_budget_is_inconclusive() {
+    let dir = TestDir::new();
+    dir.write("twice.jsonl", &VALID.replace("\"val\":21", "\"val\":17").replace("\"out\":21", "\"out\":17"));
+    assert_eq!(dir.run("check twice.jsonl").code, 0);
+    let output = dir.run("check twice.jsonl --check-steps 1 --format json");
+    assert_eq!((output.code, output.last()["verdict"].as_str()), (2, Some("unknown")));
 }
 
 #[test]
-fn what_cannot_be_read_is_refused_with_file_line_and_reason() {
-    let folder = Folder::new();
-    folder.write("bad.jsonl", &VALID.replace("\"end\":9", "\"end\":3"));
-    let ran = folder.run("check bad.jsonl");
-    assert_eq!(ran.code, 65);
-    let said = ran.err.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("bad.jsonl, line 2: `end` 3 is before `start` 6"), "{said}");
-    assert_eq!(folder.run("check missing.jsonl").code, 65);
-    // The others are judged all the same.
-    folder.write("stale.jsonl", &stale());
+fn invalid_history_is_rejected_with_file_line_and_reason() {
+    let dir = TestDir::new();
+    dir.write("bad.jsonl", &VALID.replace("\"end\":9", "\"end\":3"));
+    let output = dir.run("check bad.jsonl");
+    assert_eq!(output.code, 65);
+    let stderr = output.err.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(stderr.contains("bad.jsonl, line 2: `end` 3 is before `start` 6"), "{stderr}");
+    assert_eq!(dir.run("check missing.jsonl").code, 65);
+    // The other files are still checked.
+    dir.write("stale.jsonl", &stale());
     for files in ["bad.jsonl stale.jsonl", "stale.jsonl bad.jsonl"] {
-        let ran = folder.run(&format!("check {files} --format json"));
-        assert!(ran.code == 65 && ran.err.contains("bad.jsonl, line 2"), "{}{}", ran.out, ran.err);
-        assert_eq!((ran.last()["violations"].as_u64(), ran.last()["refused"].as_u64()), (Some(1), Some(1)));
+        let output = dir.run(&format!("check {files} --format json"));
+        assert!(output.code == 65 && output.err.contains("bad.jsonl, line 2"), "{}{}", output.out, output.err);
+        assert_eq!((output.last()["violations"].as_u64(), output.last()["refused"].as_u64()), (Some(1), Some(1)));
     }
-    assert_eq!(folder.run("check").code, 64);
+    assert_eq!(dir.run("check").code, 64);
 }
 
 #[test]
 fn gzip_and_standard_input_are_read() {
-    let folder = Folder::new();
+    let dir = TestDir::new();
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
     packed.write_all(stale().as_bytes()).unwrap();
-    std::fs::write(folder.path("stale.jsonl.gz"), packed.finish().unwrap()).unwrap();
-    assert_eq!(folder.run("check stale.jsonl.gz").code, 1);
+    std::fs::write(dir.path("stale.jsonl.gz"), packed.finish().unwrap()).unwrap();
+    assert_eq!(dir.run("check stale.jsonl.gz").code, 1);
     let mut child =
-        folder.command("check -").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        dir.command("check -").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(stale().as_bytes()).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));
 }
 
 #[test]
-fn a_run_is_exported_and_others_find_the_same() {
-    let folder = Folder::new();
+fn exported_history_has_same_verdict_in_every_format() {
+    let dir = TestDir::new();
     for (system, code) in [("raft", 0), ("dual-primary", 1)] {
-        for form in ["jepsen", "json", "porcupine"] {
-            let out = format!("{system}.{form}");
-            let ran = folder.run(&format!("export brief.toml --system {system} --to {form} --out {out}"));
-            assert_eq!(ran.code, 0, "{}", ran.err);
-            assert_eq!(folder.run(&format!("check {out}")).code, code, "{out}");
+        for format in ["jepsen", "json", "porcupine"] {
+            let out = format!("{system}.{format}");
+            let output = dir.run(&format!("export brief.toml --system {system} --to {format} --out {out}"));
+            assert_eq!(output.code, 0, "{}", output.err);
+            assert_eq!(dir.run(&format!("check {out}")).code, code, "{out}");
         }
     }
-    let ran = folder.run("export dual-primary.jepsen --to porcupine");
-    assert!(serde_json::from_str::<Vec<serde_json::Value>>(&ran.out).unwrap().len() > 100);
+    let output = dir.run("export dual-primary.jepsen --to porcupine");
+    assert!(serde_json::from_str::<Vec<serde_json::Value>>(&output.out).unwrap().len() > 100);
 }
 
 #[test]
-fn what_cannot_be_exported_is_told_what_to_do_instead() {
-    let folder = Folder::new();
+fn unsupported_export_suggests_alternative() {
+    let dir = TestDir::new();
     let event = |kind: &str| format!("{{:type :{kind}, :process 0, :f :txn, :value [[:append :x 1]]}}\n");
-    folder.write("lists.edn", &(event("invoke") + &event("ok")));
-    let ran = folder.run("export lists.edn --to json");
-    let told = ":f :txn is no operation of a register, but of transactions: schism check judges that with --model list-append; \
-                only histories of registers can be converted";
-    assert!(ran.code == 65 && said(&ran.err).contains(told), "{}", ran.err);
+    dir.write("lists.edn", &(event("invoke") + &event("ok")));
+    let output = dir.run("export lists.edn --to json");
+    let expected = ":f :txn is an operation of transactions, not of a register; use schism check with --model list-append; \
+                only register histories can be converted";
+    assert!(output.code == 65 && unwrapped(&output.err).contains(expected), "{}", output.err);
 }
 
 #[test]
-fn a_number_is_no_text_in_any_form() {
-    let folder = Folder::new();
-    folder.write("text.jsonl", &stale().replace("\"out\":17", "\"out\":\"21\""));
-    let ran = folder.run("check text.jsonl");
-    assert_eq!(ran.code, 1);
-    assert!(ran.out.contains("client 3 read \"21\""), "{}", ran.out);
-    assert!(said(&ran.out).contains("but nobody ever wrote \"21\" to k7"), "{}", ran.out);
+fn numbers_and_strings_are_distinct_in_every_format() {
+    let dir = TestDir::new();
+    dir.write("text.jsonl", &stale().replace("\"out\":17", "\"out\":\"21\""));
+    let output = dir.run("check text.jsonl");
+    assert_eq!(output.code, 1);
+    assert!(output.out.contains("client 3 read \"21\""), "{}", output.out);
+    assert!(unwrapped(&output.out).contains("but no client ever wrote \"21\" to k7"), "{}", output.out);
     let edn = |seen: &str| {
         format!(
             "{{:type :invoke, :f :write, :value 5, :process 0}} {{:type :ok, :f :write, :value 5, :process 0}} \
@@ -133,94 +133,108 @@ fn a_number_is_no_text_in_any_form() {
         )
     };
     for (seen, code) in [("5", 0), ("5N", 0), ("\"5\"", 1), ("5.0", 1), (":5", 1)] {
-        folder.write("one.edn", &edn(seen));
-        assert_eq!(folder.run("check one.edn").code, code, "{seen}");
+        dir.write("one.edn", &edn(seen));
+        assert_eq!(dir.run("check one.edn").code, code, "{seen}");
     }
 }
 
 #[test]
-fn keys_begin_with_what_they_are_said_to_hold() {
-    let folder = Folder::new();
+fn initial_option_sets_initial_values() {
+    let dir = TestDir::new();
     let line = |key: &str, out: &str, start: u32| {
         format!("{{\"key\":{key},\"op\":\"get\",\"out\":{out},\"start\":{start},\"end\":{start},\"status\":\"ok\"}}\n")
     };
-    folder.write("zero.jsonl", &(line("1", "0", 0) + &line("2", "0", 5)));
-    assert_eq!(folder.run("check zero.jsonl").code, 1);
-    let ran = folder.run("check zero.jsonl --initial 0 --verify --format json");
-    assert_eq!((ran.code, ran.last()["operations"].as_u64()), (0, Some(2)), "{}", ran.out);
-    assert_eq!(folder.run("check zero.jsonl --initial 1=0 --initial 2=0").code, 0);
+    dir.write("zero.jsonl", &(line("1", "0", 0) + &line("2", "0", 5)));
+    assert_eq!(dir.run("check zero.jsonl").code, 1);
+    let output = dir.run("check zero.jsonl --initial 0 --verify --format json");
+    assert_eq!((output.code, output.last()["operations"].as_u64()), (0, Some(2)), "{}", output.out);
+    assert_eq!(dir.run("check zero.jsonl --initial 1=0 --initial 2=0").code, 0);
     // A value given for one key takes precedence over one for all keys.
-    assert_eq!(folder.run("check zero.jsonl --initial 3 --initial 1=0 --initial 2=0").code, 0);
-    assert_eq!(folder.run("check zero.jsonl --initial 0 --initial 2=7 --verify").code, 1);
+    assert_eq!(dir.run("check zero.jsonl --initial 3 --initial 1=0 --initial 2=0").code, 0);
+    assert_eq!(dir.run("check zero.jsonl --initial 0 --initial 2=7 --verify").code, 1);
     let put = "{\"key\":1,\"op\":\"put\",\"val\":5,\"start\":0,\"end\":1,\"status\":\"ok\"}\n";
-    folder.write("replaced.jsonl", &(put.to_owned() + &line("1", "0", 3)));
-    let ran = folder.run("check replaced.jsonl --initial 0 --verify");
-    assert_eq!(ran.code, 1);
-    assert!(ran.out.contains("at first") && ran.out.contains("k1 holds 0"), "{}", ran.out);
-    assert!(ran.out.contains("5 had replaced 0") && ran.out.contains("every verdict was confirmed"), "{}", ran.out);
-    // Texts must be quoted, or their type would be a guess.
-    assert_eq!(folder.run("check zero.jsonl --initial zero").code, 64);
-    assert!(folder.run("check zero.jsonl --initial zero").err.contains("double quotes"));
-    let ran = folder.run("check zero.jsonl --initial 9=0");
-    assert_eq!(ran.code, 65);
-    assert!(ran.err.contains("no operation touches the key 9"), "{}", ran.err);
+    dir.write("replaced.jsonl", &(put.to_owned() + &line("1", "0", 3)));
+    let output = dir.run("check replaced.jsonl --initial 0 --verify");
+    assert_eq!(output.code, 1);
+    assert!(output.out.contains("initially") && output.out.contains("k1 holds 0"), "{}", output.out);
+    assert!(
+        output.out.contains("5 had replaced 0") && output.out.contains("every verdict was verified"),
+        "{}",
+        output.out
+    );
+    // Strings must be quoted, because their type would otherwise be ambiguous.
+    assert_eq!(dir.run("check zero.jsonl --initial zero").code, 64);
+    assert!(dir.run("check zero.jsonl --initial zero").err.contains("double quotes"));
+    let output = dir.run("check zero.jsonl --initial 9=0");
+    assert_eq!(output.code, 65);
+    assert!(output.err.contains("no operation accesses the key 9"), "{}", output.err);
 }
 
-/// A pass that proves nothing is none, whatever the form.
+/// A history that would pass vacuously is inconclusive in every format.
 #[test]
-fn a_history_without_an_answer_is_inconclusive() {
-    let folder = Folder::new();
+fn history_without_successful_operation_is_inconclusive() {
+    let dir = TestDir::new();
     let nemesis = "{:type :info, :f :start, :value nil, :process :nemesis}\n";
     let line = VALID.lines().next().unwrap();
-    for (name, text, why) in [
-        ("empty.edn", "[]".to_owned(), "no operation of a client"),
-        ("nemesis.edn", nemesis.repeat(2), "no operation of a client"),
-        ("info.edn", format!("{nemesis}{{:type :invoke, :f :read, :process 0}}"), "no operation was answered"),
-        ("info.txt", "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n".to_owned(), "no operation was answered"),
-        (
-            "info.json",
-            r#"[{"type":"invoke","f":"write","value":1,"process":0}]"#.to_owned(),
-            "no operation was answered",
-        ),
-        ("failed.jsonl", line.replace("\"ok\"", "\"fail\""), "no operation was answered"),
+    for (name, text, reason) in [
+        ("empty.edn", "[]".to_owned(), "no client operations"),
+        ("nemesis.edn", nemesis.repeat(2), "no client operations"),
+        ("info.edn", format!("{nemesis}{{:type :invoke, :f :read, :process 0}}"), "no operation succeeded"),
+        ("info.txt", "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n".to_owned(), "no operation succeeded"),
+        ("info.json", r#"[{"type":"invoke","f":"write","value":1,"process":0}]"#.to_owned(), "no operation succeeded"),
+        ("failed.jsonl", line.replace("\"ok\"", "\"fail\""), "no operation succeeded"),
     ] {
-        folder.write(name, &text);
-        let ran = folder.run(&format!("check {name} --verify --order"));
-        assert!(ran.code == 2 && said(&ran.out).contains(why), "{name}: {} {}{}", ran.code, ran.out, ran.err);
-        assert!(!ran.out.contains("confirmed") && !ran.out.contains(": linearizable"), "{name}: {}", ran.out);
-        assert_eq!(folder.run(&format!("check {name} --format json")).last()["verdict"], "unknown", "{name}");
+        dir.write(name, &text);
+        let output = dir.run(&format!("check {name} --verify --order"));
+        assert!(
+            output.code == 2 && unwrapped(&output.out).contains(reason),
+            "{name}: {} {}{}",
+            output.code,
+            output.out,
+            output.err
+        );
+        assert!(
+            !output.out.contains("was verified") && !output.out.contains(": linearizable"),
+            "{name}: {}",
+            output.out
+        );
+        assert_eq!(dir.run(&format!("check {name} --format json")).last()["verdict"], "unknown", "{name}");
     }
 }
 
 #[test]
-fn what_may_be_no_register_is_refused_until_somebody_says_so() {
-    let folder = Folder::new();
-    folder.write("reads.edn", "{:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :process 0, :value 5}");
-    let ran = folder.run("check reads.edn");
-    assert!(ran.code == 65 && said(&ran.err).contains("--model"), "{}", ran.err);
-    assert_eq!(folder.run("check reads.edn --model register").code, 1);
-    assert_eq!(folder.run("export reads.edn --to json").code, 0);
+fn ambiguous_history_requires_model_option() {
+    let dir = TestDir::new();
+    dir.write("reads.edn", "{:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :process 0, :value 5}");
+    let output = dir.run("check reads.edn");
+    assert!(output.code == 65 && unwrapped(&output.err).contains("--model"), "{}", output.err);
+    assert_eq!(dir.run("check reads.edn --model register").code, 1);
+    assert_eq!(dir.run("export reads.edn --to json").code, 0);
 }
 
 #[test]
-fn a_beginning_that_would_explain_everything_is_named() {
-    let folder = Folder::new();
+fn explaining_initial_value_is_suggested() {
+    let dir = TestDir::new();
     let event = |kind: &str, f: &str, value: &str| format!("{{:type :{kind}, :f :{f}, :value {value}, :process 0}}\n");
     let cas = event("invoke", "cas", "[0 1]") + &event("ok", "cas", "[0 1]");
     let read = |seen: &str| event("invoke", "read", "nil") + &event("ok", "read", seen);
-    folder.write("zero.edn", &(read("0") + &cas));
-    let ran = folder.run("check zero.edn");
-    assert!(ran.code == 1 && said(&ran.out).contains("--initial 0 explains all"), "{}", ran.out);
-    assert_eq!(folder.run("check zero.edn --initial 0").code, 0);
-    // Nothing that a key held at first explains this.
-    folder.write("two.edn", &(read("0") + &read("7") + &cas));
-    let ran = folder.run("check two.edn");
-    assert!(ran.code == 1 && !ran.out.contains("explains all"), "{}", ran.out);
+    dir.write("zero.edn", &(read("0") + &cas));
+    let output = dir.run("check zero.edn");
+    assert!(
+        output.code == 1 && unwrapped(&output.out).contains("with --initial 0, the value of every key"),
+        "{}",
+        output.out
+    );
+    assert_eq!(dir.run("check zero.edn --initial 0").code, 0);
+    // No initial value explains this history.
+    dir.write("two.edn", &(read("0") + &read("7") + &cas));
+    let output = dir.run("check two.edn");
+    assert!(output.code == 1 && !output.out.contains("with --initial"), "{}", output.out);
 }
 
 #[test]
-fn the_order_of_a_history_that_passes_is_shown_and_drawn() {
-    let folder = Folder::new();
+fn linearization_is_shown_in_text_and_svg() {
+    let dir = TestDir::new();
     let event = |process: &str, kind: &str, f: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
     };
@@ -229,25 +243,25 @@ fn the_order_of_a_history_that_passes_is_shown_and_drawn() {
         + &event(":nemesis", "info", "cut", ":majority")
         + &event("1", "ok", "read", "5")
         + &event("2", "ok", "write", "5");
-    folder.write("both.edn", &text);
-    let ran = folder.run("check both.edn --order --svg both.svg --ascii");
-    let (write, read) = (ran.out.find("put k0=5"), ran.out.find("get k0 -> 5"));
-    assert!(ran.code == 0 && write.is_some() && write < read, "{}", ran.out);
-    assert!(ran.out.contains("nemesis   cut :majority"), "{}", ran.out);
-    let drawn = folder.read("both.svg");
-    assert!(drawn.matches("<circle").count() == 2 && drawn.contains("nemesis: cut :majority"), "{drawn}");
-    assert_eq!(folder.run("check both.edn --order --format json").last()["order"], serde_json::json!([1, 0]));
-    // Without the option nothing is told, and a violation is drawn rather than an order.
-    assert!(!folder.run("check both.edn").out.contains("put k0=5"));
-    folder.write("stale.jsonl", &stale());
-    assert_eq!(folder.run("check both.edn stale.jsonl both.edn --svg all.svg").code, 1);
-    assert!(folder.read("all.svg").contains("client 3 read 17"));
+    dir.write("both.edn", &text);
+    let output = dir.run("check both.edn --order --svg both.svg --ascii");
+    let (write, read) = (output.out.find("put k0=5"), output.out.find("get k0 -> 5"));
+    assert!(output.code == 0 && write.is_some() && write < read, "{}", output.out);
+    assert!(output.out.contains("nemesis   cut :majority"), "{}", output.out);
+    let svg = dir.read("both.svg");
+    assert!(svg.matches("<circle").count() == 2 && svg.contains("nemesis: cut :majority"), "{svg}");
+    assert_eq!(dir.run("check both.edn --order --format json").last()["order"], serde_json::json!([1, 0]));
+    // Without `--order` no linearization is printed, and the SVG prefers a violation.
+    assert!(!dir.run("check both.edn").out.contains("put k0=5"));
+    dir.write("stale.jsonl", &stale());
+    assert_eq!(dir.run("check both.edn stale.jsonl both.edn --svg all.svg").code, 1);
+    assert!(dir.read("all.svg").contains("client 3 read 17"));
 }
 
-/// Sixty writes of two values at once: the search takes equal ones for one another, the verifier does not.
+/// Sixty concurrent writes of two values. The search treats equal writes as interchangeable, but the verifier does not.
 #[test]
-fn a_proof_that_is_too_long_leaves_the_verdict_as_it_is() {
-    let folder = Folder::new();
+fn verification_out_of_budget_keeps_verdict() {
+    let dir = TestDir::new();
     let line = |client: u32, rest: &str, start: u32, end: u32| {
         format!("{{\"client\":{client},\"key\":0,{rest},\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n")
     };
@@ -255,42 +269,46 @@ fn a_proof_that_is_too_long_leaves_the_verdict_as_it_is() {
     text += &line(1, r#""op":"cas","old":9,"val":9,"ok":false"#, 2, 3);
     (2..62).for_each(|at| text += &line(at, &format!(r#""op":"put","val":{}"#, at % 2), 10, 100));
     text += &line(62, r#""op":"get","out":3"#, 200, 210);
-    folder.write("wide.jsonl", &text);
-    let ran = folder.run("check wide.jsonl --verify --format json");
-    let line = ran.last();
-    assert_eq!((ran.code, line["verification"].as_str()), (1, Some("budget")), "{line}");
+    dir.write("wide.jsonl", &text);
+    let output = dir.run("check wide.jsonl --verify --format json");
+    let line = output.last();
+    assert_eq!((output.code, line["verification"].as_str()), (1, Some("budget")), "{line}");
     assert!(line["verified"].is_null(), "{line}");
-    let ran = folder.run("check wide.jsonl --verify");
-    assert_eq!(ran.code, 1);
-    assert!(said(&ran.out).contains("not verified, which is no evidence against the verdict"), "{}", ran.out);
-    assert!(ran.out.lines().all(|line| line.chars().count() <= 80), "{}", ran.out);
-    // A long argument says what it leaves out, and shows it on request.
-    assert!(ran.out.contains("client 62") && ran.out.contains("--all shows what is left out"), "{}", ran.out);
-    let all = folder.run("check wide.jsonl --all --svg all.svg").out;
+    let output = dir.run("check wide.jsonl --verify");
+    assert_eq!(output.code, 1);
+    assert!(unwrapped(&output.out).contains("not verified (this does not contradict the verdict)"), "{}", output.out);
+    assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{}", output.out);
+    // A long witness is abridged, and `--all` shows it in full.
+    assert!(
+        output.out.contains("client 62") && output.out.contains("use --all to show the omitted operations"),
+        "{}",
+        output.out
+    );
+    let all = dir.run("check wide.jsonl --all --svg all.svg").out;
     assert!(!all.contains("more operation") && all.matches("put k0=").count() >= 60, "{all}");
-    assert!(folder.read("all.svg").matches("put k0=").count() >= 60);
+    assert!(dir.read("all.svg").matches("put k0=").count() >= 60);
 }
 
-/// The script that judges published histories can fail.
+/// The script that checks published histories must be able to fail.
 #[test]
-fn the_judge_of_published_histories_notices_a_wrong_verdict() {
-    let folder = Folder::new();
-    let judge = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories/judge");
-    let judged = |folder: &std::path::Path| {
-        let ran = std::process::Command::new(judge).arg(folder).arg(env!("CARGO_BIN_EXE_schism")).output().unwrap();
-        (ran.status.code(), String::from_utf8_lossy(&ran.stdout).into_owned())
+fn published_histories_script_detects_wrong_verdict() {
+    let dir = TestDir::new();
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories/judge");
+    let run_script = |dir: &std::path::Path| {
+        let output = std::process::Command::new(script).arg(dir).arg(env!("CARGO_BIN_EXE_schism")).output().unwrap();
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
     };
-    let folder = folder.path("published");
+    let dir = dir.path("published");
     for side in ["good", "bad"] {
-        std::fs::create_dir_all(folder.join("data/cas-register").join(side)).unwrap();
+        std::fs::create_dir_all(dir.join("data/cas-register").join(side)).unwrap();
     }
-    assert_eq!(judged(&folder).0, Some(2));
+    assert_eq!(run_script(&dir).0, Some(2));
     let stale = "{:process 0, :type :invoke, :f :write, :value 1} {:process 0, :type :ok, :f :write, :value 1} \
                  {:process 1, :type :invoke, :f :read, :value nil} {:process 1, :type :ok, :f :read, :value nil}";
-    std::fs::write(folder.join("data/cas-register/bad/stale.edn"), stale).unwrap();
-    assert_eq!(judged(&folder), (Some(0), "1 judged, 0 wrong, 0 of the right ones not verified\n".to_owned()));
-    std::fs::write(folder.join("data/cas-register/good/stale.edn"), stale).unwrap();
-    let (code, told) = judged(&folder);
+    std::fs::write(dir.join("data/cas-register/bad/stale.edn"), stale).unwrap();
+    assert_eq!(run_script(&dir), (Some(0), "1 checked, 0 wrong, 0 correct but not verified\n".to_owned()));
+    std::fs::write(dir.join("data/cas-register/good/stale.edn"), stale).unwrap();
+    let (code, stdout) = run_script(&dir);
     assert_eq!(code, Some(1));
-    assert!(told.contains("good/stale.edn: exit code 1 instead of 0"), "{told}");
+    assert!(stdout.contains("good/stale.edn: exit code 1 instead of 0"), "{stdout}");
 }

@@ -1,17 +1,17 @@
-//! Exit codes and JSON lines are what `docs/COMMANDS.md` says.
+//! Tests that exit codes and JSON lines match `docs/COMMANDS.md`.
 
-use super::folder::{BRIEF, Folder, Ran, missing};
+use super::test_dir::{BRIEF, CommandOutput, TestDir, missing_fields};
 use super::transcript::assert_transcript;
 
 #[test]
-fn every_line_has_its_schema_and_its_promised_fields_and_the_summary_is_last() {
-    let folder = Folder::new();
+fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
+    let dir = TestDir::new();
     let kinds = |arguments: &str| {
-        let ran = folder.run(arguments);
-        let lines = ran.lines();
+        let output = dir.run(arguments);
+        let lines = output.lines();
         for line in &lines {
             assert_eq!(line["schema"], 1, "{arguments}");
-            assert_eq!(missing(line), Vec::<String>::new(), "{arguments}: {line}");
+            assert_eq!(missing_fields(line), Vec::<String>::new(), "{arguments}: {line}");
         }
         lines.iter().map(|line| line["kind"].as_str().unwrap().to_string()).collect::<Vec<_>>()
     };
@@ -23,29 +23,29 @@ fn every_line_has_its_schema_and_its_promised_fields_and_the_summary_is_last() {
     assert_eq!(swept, ["failure", "failure", "sweep"]);
     let logged = kinds("sweep merge log.jsonl --format json");
     assert_eq!(logged, ["outcome", "failure", "outcome", "failure", "sweep"]);
-    let recorded = folder.recorded("target/schism/brief-dual-primary-0");
+    let recorded = dir.recorded("target/schism/brief-dual-primary-0");
     assert_eq!(kinds(&format!("replay {recorded} --format json")), ["outcome", "replay"]);
     assert_eq!(kinds("shrink small.toml --system dual-primary --format json"), ["shrink"]);
     assert_eq!(kinds("replay target/schism --format json").pop().unwrap(), "replays");
-    folder.write("one.jsonl", "{\"key\":1,\"op\":\"get\",\"out\":7,\"start\":0,\"end\":9,\"status\":\"ok\"}\n");
+    dir.write("one.jsonl", "{\"key\":1,\"op\":\"get\",\"out\":7,\"start\":0,\"end\":9,\"status\":\"ok\"}\n");
     assert_eq!(kinds("check one.jsonl --format json"), ["check"]);
     assert_eq!(kinds("check one.jsonl one.jsonl --format json"), ["check", "check", "checks"]);
 }
 
 #[test]
-fn a_missing_field_would_be_noticed() {
+fn missing_field_is_detected() {
     let line = serde_json::json!({ "schema": 1, "kind": "list" });
-    assert_eq!(missing(&line), ["scenarios"]);
+    assert_eq!(missing_fields(&line), ["scenarios"]);
 }
 
 #[test]
-fn the_exit_code_says_how_it_went() {
-    let folder = Folder::new();
-    folder.write("broken.toml", "version = 1\nname = 5\n");
-    folder.write("future.toml", &BRIEF.replace("version = 1", "version = 99"));
+fn exit_code_reflects_result() {
+    let dir = TestDir::new();
+    dir.write("broken.toml", "version = 1\nname = 5\n");
+    dir.write("future.toml", &BRIEF.replace("version = 1", "version = 99"));
     let unexpected = BRIEF.replace("safety = \"split_brain\"", "safety = \"holds\"");
-    folder.write("unexpected.toml", &unexpected);
-    assert_transcript(&folder, "errors");
+    dir.write("unexpected.toml", &unexpected);
+    assert_transcript(&dir, "errors");
     for (code, arguments) in [
         (0, "--version"),
         (0, "run brief.toml"),
@@ -54,53 +54,53 @@ fn the_exit_code_says_how_it_went() {
         (1, "compare unexpected.toml"),
         (64, ""),
     ] {
-        let ran = folder.run(arguments);
-        assert_eq!(ran.code, code, "schism {arguments}\n{}{}", ran.out, ran.err);
-        assert_eq!(ran.err.is_empty(), code < 64, "schism {arguments}: {}", ran.err);
+        let output = dir.run(arguments);
+        assert_eq!(output.code, code, "schism {arguments}\n{}{}", output.out, output.err);
+        assert_eq!(output.err.is_empty(), code < 64, "schism {arguments}: {}", output.err);
     }
 }
 
 #[test]
-fn a_seed_may_come_from_a_variable_and_a_flag_wins() {
-    let folder = Folder::new();
+fn seed_option_overrides_environment_variable() {
+    let dir = TestDir::new();
     let seed = |arguments: &str| {
-        let output = folder.command(arguments).env("SCHISM_SEED", "0x11").output().unwrap();
-        Ran::from(output).last()["seed"].clone()
+        let output = dir.command(arguments).env("SCHISM_SEED", "0x11").output().unwrap();
+        CommandOutput::from(output).last()["seed"].clone()
     };
     assert_eq!(seed("run brief.toml --format json"), 17);
     assert_eq!(seed("run brief.toml --format json --seed 3"), 3);
-    let output = folder.command("run brief.toml").env("SCHISM_SEED", "many").output().unwrap();
+    let output = dir.command("run brief.toml").env("SCHISM_SEED", "many").output().unwrap();
     assert_eq!(output.status.code(), Some(64));
 }
 
 #[test]
-fn off_a_terminal_there_is_no_colour_and_ascii_on_request() {
-    let folder = Folder::new();
-    let ran = folder.run("compare brief.toml --ascii");
-    assert!(ran.out.is_ascii() && !ran.out.contains('\x1b'), "{}", ran.out);
-    assert!(ran.out.lines().all(|line| line.len() <= 80), "{}", ran.out);
-    let table = ran.out.lines().take_while(|line| !line.starts_with("time")).count() - 1;
-    assert!(table <= 16, "a README has room for 16 lines: {}", ran.out);
-    assert_transcript(&folder, "compare");
+fn piped_output_has_no_colour_and_honours_ascii() {
+    let dir = TestDir::new();
+    let output = dir.run("compare brief.toml --ascii");
+    assert!(output.out.is_ascii() && !output.out.contains('\x1b'), "{}", output.out);
+    assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
+    let table = output.out.lines().take_while(|line| !line.starts_with("time")).count() - 1;
+    assert!(table <= 16, "the table should fit in 16 lines for the README: {}", output.out);
+    assert_transcript(&dir, "compare");
 }
 
 #[test]
-fn nothing_is_saved_into_the_source_tree_in_ci() {
-    let folder = Folder::new();
-    let output = folder.command("run brief.toml --save").env("CI", "1").output().unwrap();
+fn save_is_rejected_in_ci() {
+    let dir = TestDir::new();
+    let output = dir.command("run brief.toml --save").env("CI", "1").output().unwrap();
     assert_eq!(output.status.code(), Some(64));
-    assert!(!folder.path("sims").exists());
-    assert_eq!(folder.run("run brief.toml --save").code, 0);
-    let saved = folder.recorded("sims/regressions/brief-raft-0");
-    assert!(folder.path(&saved.replace(".toml", ".trace")).exists());
+    assert!(!dir.path("sims").exists());
+    assert_eq!(dir.run("run brief.toml --save").code, 0);
+    let saved = dir.recorded("sims/regressions/brief-raft-0");
+    assert!(dir.path(&saved.replace(".toml", ".trace")).exists());
 }
 
 #[test]
-fn logs_go_to_stderr_and_only_when_asked() {
-    let folder = Folder::new();
-    let quiet = folder.run("run brief.toml --format json");
+fn logs_go_to_stderr_only_when_enabled() {
+    let dir = TestDir::new();
+    let quiet = dir.run("run brief.toml --format json");
     assert_eq!(quiet.err, "");
-    let output = folder.command("run brief.toml --format json").env("SCHISM_LOG", "openraft=info").output().unwrap();
+    let output = dir.command("run brief.toml --format json").env("SCHISM_LOG", "openraft=info").output().unwrap();
     assert!(!output.stderr.is_empty());
     assert_eq!(String::from_utf8(output.stdout).unwrap(), quiet.out, "logs must not change a run");
 }

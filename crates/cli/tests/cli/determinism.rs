@@ -1,15 +1,15 @@
-//! `--check-determinism` repeats a run in every circumstance that must not matter.
+//! Tests that `--check-determinism` repeats a run under every condition.
 
-use super::folder::Folder;
+use super::test_dir::TestDir;
 
 #[test]
-fn systems_are_deterministic_in_every_circumstance() {
-    let folder = Folder::new();
+fn systems_are_deterministic_under_every_condition() {
+    let dir = TestDir::new();
     for (system, code) in [("raft", 0), ("dual-primary", 1)] {
-        let ran =
-            folder.run(&format!("run brief.toml --system {system} --check-determinism --no-record --format json"));
-        assert_eq!(ran.code, code, "{}{}", ran.out, ran.err);
-        let lines = ran.lines();
+        let output =
+            dir.run(&format!("run brief.toml --system {system} --check-determinism --no-record --format json"));
+        assert_eq!(output.code, code, "{}{}", output.out, output.err);
+        let lines = output.lines();
         let circumstances = lines.iter().filter(|line| line["kind"] == "determinism");
         let circumstances: Vec<_> =
             circumstances.map(|line| (line["circumstance"].as_str(), &line["identical"])).collect();

@@ -1,20 +1,20 @@
-//! The command as its users run it: exit codes, JSON lines, recorded files.
+//! End-to-end tests of the command line: exit codes, JSON lines and recordings.
 
 mod check;
 mod contract;
 mod determinism;
-mod folder;
-mod hostile;
+mod html_report;
 mod installed;
-mod lines;
+mod line_width;
+mod malicious_input;
 mod models;
-mod page;
 mod readme;
 mod replay;
-mod replays;
+mod replay_batch;
 mod shrink;
 mod sweep;
+mod test_dir;
 mod transcript;
 
-/// What is run.
+/// The binary under test.
 const PROGRAM: &str = env!("CARGO_BIN_EXE_schism");

@@ -1,28 +1,28 @@
-//! The README's transcript is what the command prints.
+//! Tests that the README's transcript matches the command's output.
 
-use super::folder::Folder;
+use super::test_dir::TestDir;
 use std::path::Path;
 
 /// The command in the README, without `cargo run -- `.
 const COMMAND: &str = "compare split-brain --seed 7";
-/// As many lines as the README has room for.
-const LINES: usize = 36;
+/// The maximum length of the transcript, in lines.
+const MAX_LINES: usize = 36;
 
-/// The README up to the transcript, the transcript, and the rest.
+/// Splits the README into the text before the transcript, the transcript, and the rest.
 fn split(readme: &str) -> (&str, &str, &str) {
     let start = format!("```console\n$ cargo run -- {COMMAND}\n");
-    let at = readme.find(&start).expect("the README shows the command") + start.len();
+    let at = readme.find(&start).expect("the README should show the command") + start.len();
     let end = at + readme[at..].find("```").unwrap();
     (&readme[..at], &readme[at..end], &readme[end..])
 }
 
 #[test]
-fn the_readme_shows_what_the_command_prints() {
+fn readme_transcript_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../README.md");
     let readme = std::fs::read_to_string(&path).unwrap();
     let (before, shown, after) = split(&readme);
-    let printed = Folder::new().run(&format!("{COMMAND} --ascii")).out;
-    assert!(printed.lines().count() <= LINES, "{printed}");
+    let printed = TestDir::new().run(&format!("{COMMAND} --ascii")).out;
+    assert!(printed.lines().count() <= MAX_LINES, "{printed}");
     if shown == printed {
         return;
     }
@@ -30,5 +30,5 @@ fn the_readme_shows_what_the_command_prints() {
         std::fs::write(&path, format!("{before}{printed}{after}")).unwrap();
         return;
     }
-    panic!("README.md shows\n{shown}\nbut the command prints\n{printed}\nto take it over: BLESS=1 cargo test readme");
+    panic!("README.md shows\n{shown}\nbut the command prints\n{printed}\nto update it, run: BLESS=1 cargo test readme");
 }

@@ -1,169 +1,177 @@
-//! A recorded run replays, and the command reports what has changed.
+//! Tests that a recording replays and that the command reports what has changed.
 
-use super::folder::{BRIEF, Folder, Ran};
+use super::test_dir::{BRIEF, CommandOutput, TestDir};
 #[cfg(unix)]
 use std::process::Command;
 
 const RECORDED: &str = "kept.toml";
 
-/// A folder on which a violation has been recorded, its trace beside it.
-fn recorded() -> Folder {
-    let folder = Folder::new();
-    let ran = folder.run("run brief.toml --system dual-primary --seed 3");
-    assert_eq!(ran.code, 1, "{}{}", ran.out, ran.err);
-    let file = folder.recorded("target/schism/brief-dual-primary-3");
-    assert!(ran.out.contains(&format!("schism replay {file}")), "{}", ran.out);
-    std::fs::rename(folder.path(&file), folder.path(RECORDED)).unwrap();
-    std::fs::rename(folder.path(&file.replace(".toml", ".trace")), folder.path("kept.trace")).unwrap();
-    folder
+/// Returns a directory with a recorded violation and its trace.
+fn dir_with_recording() -> TestDir {
+    let dir = TestDir::new();
+    let output = dir.run("run brief.toml --system dual-primary --seed 3");
+    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    let file = dir.recorded("target/schism/brief-dual-primary-3");
+    assert!(output.out.contains(&format!("schism replay {file}")), "{}", output.out);
+    std::fs::rename(dir.path(&file), dir.path(RECORDED)).unwrap();
+    std::fs::rename(dir.path(&file.replace(".toml", ".trace")), dir.path("kept.trace")).unwrap();
+    dir
 }
 
-fn replay(folder: &Folder) -> (Ran, String) {
-    let ran = folder.run(&format!("replay {RECORDED} --format json"));
-    let result = ran.last()["result"].as_str().unwrap().to_string();
-    (ran, result)
-}
-
-#[test]
-fn an_untouched_recording_is_identical() {
-    let (ran, result) = replay(&recorded());
-    assert_eq!((ran.code, result.as_str()), (1, "identical"), "{}", ran.out);
+fn replay(dir: &TestDir) -> (CommandOutput, String) {
+    let output = dir.run(&format!("replay {RECORDED} --format json"));
+    let result = output.last()["result"].as_str().unwrap().to_string();
+    (output, result)
 }
 
 #[test]
-fn whoever_runs_a_recorded_run_sees_it_again() {
-    let folder = recorded();
-    let replayed = folder.run(&format!("replay {RECORDED} --timeline"));
+fn unchanged_recording_is_identical() {
+    let (output, result) = replay(&dir_with_recording());
+    assert_eq!((output.code, result.as_str()), (1, "identical"), "{}", output.out);
+}
+
+#[test]
+fn running_a_recording_replays_it() {
+    let dir = dir_with_recording();
+    let replayed = dir.run(&format!("replay {RECORDED} --timeline"));
     assert!(replayed.code == 1 && replayed.out.contains("\ntime  "), "{}", replayed.out);
-    // A variable that stands for all commands changes nothing of it.
-    let run = folder.command(&format!("run {RECORDED} --timeline")).env("SCHISM_SEED", "5").output().unwrap();
-    assert_eq!(Ran::from(run).out, replayed.out);
-    let shown = folder.run(&format!("replay {RECORDED} --html page.html --check-determinism"));
+    // `SCHISM_SEED` does not override a recording's seed.
+    let run = dir.command(&format!("run {RECORDED} --timeline")).env("SCHISM_SEED", "5").output().unwrap();
+    assert_eq!(CommandOutput::from(run).out, replayed.out);
+    let shown = dir.run(&format!("replay {RECORDED} --html page.html --check-determinism"));
     assert!(shown.code == 1 && shown.out.contains("same digest in a fresh process"), "{}", shown.out);
-    assert!(folder.read("page.html").contains("schism replay kept.toml"));
-    assert!(!folder.path("target/schism").read_dir().unwrap().any(|_| true), "what is in a file is not recorded again");
-    // With another system or seed it is another run, and says so.
-    let other = folder.run(&format!("run {RECORDED} --system raft --seed 4"));
+    assert!(dir.read("page.html").contains("schism replay kept.toml"));
+    assert!(!dir.path("target/schism").read_dir().unwrap().any(|_| true), "a recording should not be recorded again");
+    // With another system or seed, the output states what was recorded.
+    let other = dir.run(&format!("run {RECORDED} --system raft --seed 4"));
     assert_eq!(other.code, 0, "{}", other.err);
-    let was = "passes now: recorded was linearizability, lost_write, split_brain with dual-primary, seed 3, on turmoil";
-    assert!(other.out.ends_with(&format!("{was}\n")), "{}", other.out);
-    let compared = folder.run(&format!("compare {RECORDED} --format json"));
-    assert_eq!(compared.last()["seed"], 3, "every command takes the recorded seed");
+    let expected =
+        "now passes (recorded: linearizability, lost_write, split_brain with dual-primary, seed 3, on turmoil)";
+    assert!(other.out.ends_with(&format!("{expected}\n")), "{}", other.out);
+    let compared = dir.run(&format!("compare {RECORDED} --format json"));
+    assert_eq!(compared.last()["seed"], 3, "every command should use the recorded seed");
 }
 
 #[test]
-fn two_runs_of_one_name_and_seed_are_two_files() {
-    let folder = Folder::new();
-    folder.write("other.toml", &BRIEF.replace("operations = 240", "operations = 200"));
+fn different_runs_with_same_name_and_seed_get_different_files() {
+    let dir = TestDir::new();
+    dir.write("other.toml", &BRIEF.replace("operations = 240", "operations = 200"));
     for scenario in ["brief.toml", "other.toml", "brief.toml"] {
-        assert_eq!(folder.run(&format!("run {scenario} --system dual-primary")).code, 1);
+        assert_eq!(dir.run(&format!("run {scenario} --system dual-primary")).code, 1);
     }
-    let sweep = folder.run("sweep other.toml --system dual-primary --seeds 1");
-    let ran = folder.run("replay target/schism --format json");
-    assert_eq!((ran.code, ran.last()["identical"].as_u64()), (0, Some(2)), "{}{}", sweep.out, ran.out);
+    let sweep = dir.run("sweep other.toml --system dual-primary --seeds 1");
+    let output = dir.run("replay target/schism --format json");
+    assert_eq!((output.code, output.last()["identical"].as_u64()), (0, Some(2)), "{}{}", sweep.out, output.out);
 }
 
 #[test]
-fn a_pass_replays_to_zero() {
-    let folder = Folder::new();
-    assert_eq!(folder.run("run brief.toml --seed 3 --out pass.toml").code, 0);
-    let ran = folder.run("replay pass.toml");
-    assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
-    assert!(ran.out.contains("identical"), "{}", ran.out);
+fn replaying_a_pass_exits_with_zero() {
+    let dir = TestDir::new();
+    assert_eq!(dir.run("run brief.toml --seed 3 --out pass.toml").code, 0);
+    let output = dir.run("replay pass.toml");
+    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+    assert!(output.out.contains("identical"), "{}", output.out);
 }
 
-/// Moves the schedule: the cut now lasts `ms`.
-fn with_a_cut_of(folder: &Folder, ms: u64) {
-    let text = folder.read(RECORDED);
-    // The schedule is between its name and the script.
+/// Edits the recording so that the partition lasts `ms` milliseconds.
+fn set_partition_duration(dir: &TestDir, ms: u64) {
+    let text = dir.read(RECORDED);
+    // Edit only the explicit schedule, which precedes the script.
     let at = text.find("schedule = [").unwrap();
     let (before, explicit) = text.split_at(at);
     let changed = explicit.replacen("3000, for_ms = 3000", &format!("3000, for_ms = {ms}"), 1);
     let changed = changed.replacen("for_ms = 3000", &format!("for_ms = {ms}"), 1);
     assert_ne!(changed, explicit, "{}", explicit.lines().take(4).collect::<String>());
-    folder.write(RECORDED, &format!("{before}{changed}"));
+    dir.write(RECORDED, &format!("{before}{changed}"));
 }
 
 #[test]
-fn a_recording_whose_events_differ_has_diverged_and_the_event_is_named() {
-    let folder = recorded();
-    with_a_cut_of(&folder, 2990);
-    let (ran, result) = replay(&folder);
-    assert_eq!((ran.code, result.as_str()), (1, "diverged"), "{}", ran.out);
-    let event = ran.last()["first_diverging_event"].as_str().unwrap().to_string();
+fn diverged_replay_names_first_differing_event() {
+    let dir = dir_with_recording();
+    set_partition_duration(&dir, 2990);
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (1, "diverged"), "{}", output.out);
+    let event = output.last()["first_diverging_event"].as_str().unwrap().to_string();
     assert!(event.starts_with("event ") && event.contains(" was `") && event.contains("` and is `"), "{event}");
-    let ran = folder.run(&format!("replay {RECORDED}"));
-    let said = ran.out.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains(&event.split_whitespace().collect::<Vec<_>>().join(" ")), "{}", ran.out);
-    std::fs::remove_file(folder.path("kept.trace")).unwrap();
-    let (ran, result) = replay(&folder);
-    assert_eq!((ran.code, result.as_str()), (1, "diverged"));
-    assert!(ran.last()["first_diverging_event"].is_null());
+    let output = dir.run(&format!("replay {RECORDED}"));
+    let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains(&event.split_whitespace().collect::<Vec<_>>().join(" ")), "{}", output.out);
+    std::fs::remove_file(dir.path("kept.trace")).unwrap();
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (1, "diverged"));
+    assert!(output.last()["first_diverging_event"].is_null());
 }
 
 #[test]
-fn a_tampered_trace_shows_both_events_and_a_broken_one_is_refused() {
-    let folder = recorded();
-    // A trace of another seed beside this recording, and a digest that no run has.
-    assert_eq!(folder.run("run brief.toml --system dual-primary --seed 4").code, 1);
-    let other = folder.recorded("target/schism/brief-dual-primary-4").replace(".toml", ".trace");
-    std::fs::copy(folder.path(&other), folder.path("kept.trace")).unwrap();
-    let text = folder.read(RECORDED);
+fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
+    let dir = dir_with_recording();
+    // Pair the recording with another seed's trace and a digest that matches no run.
+    assert_eq!(dir.run("run brief.toml --system dual-primary --seed 4").code, 1);
+    let other = dir.recorded("target/schism/brief-dual-primary-4").replace(".toml", ".trace");
+    std::fs::copy(dir.path(&other), dir.path("kept.trace")).unwrap();
+    let text = dir.read(RECORDED);
     let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
-    folder.write(RECORDED, &text.replace(digest, &"0".repeat(32)));
-    let event = replay(&folder).0.last()["first_diverging_event"].as_str().unwrap().to_string();
-    let (was, is) = event.split_once("` and is `").unwrap_or_else(|| panic!("both runs in {event}"));
-    let was = was.split_once(" was `").unwrap().1;
-    assert!(was.contains(" s ") && is.contains(" s ") && was != is.trim_end_matches('`'), "{event}");
+    dir.write(RECORDED, &text.replace(digest, &"0".repeat(32)));
+    let event = replay(&dir).0.last()["first_diverging_event"].as_str().unwrap().to_string();
+    let (recorded_event, replayed_event) =
+        event.split_once("` and is `").unwrap_or_else(|| panic!("expected both events in {event}"));
+    let recorded_event = recorded_event.split_once(" was `").unwrap().1;
+    assert!(
+        recorded_event.contains(" s ")
+            && replayed_event.contains(" s ")
+            && recorded_event != replayed_event.trim_end_matches('`'),
+        "{event}"
+    );
 
-    std::fs::write(folder.path("kept.trace"), b"schism-trace 3\nnothing").unwrap();
-    let ran = folder.run(&format!("replay {RECORDED}"));
-    assert_eq!(ran.code, 65);
-    assert!(ran.err.contains("kept.trace") && ran.err.contains("remove it"), "{}", ran.err);
+    std::fs::write(dir.path("kept.trace"), b"schism-trace 3\nnothing").unwrap();
+    let output = dir.run(&format!("replay {RECORDED}"));
+    assert_eq!(output.code, 65);
+    assert!(output.err.contains("kept.trace") && output.err.contains("remove"), "{}", output.err);
 }
 
 #[test]
-fn a_violation_that_is_gone_passes_unless_the_same_build_recorded_it() {
-    let folder = recorded();
-    with_a_cut_of(&folder, 100);
-    let (ran, result) = replay(&folder);
-    assert_eq!((ran.code, result.as_str()), (70, "passes"), "the same build gives another verdict: {}", ran.out);
-    std::fs::remove_file(folder.path("kept.trace")).unwrap();
-    let (ran, result) = replay(&folder);
-    assert_eq!((ran.code, result.as_str()), (0, "passes"), "{}", ran.out);
+fn vanished_violation_passes_unless_same_build_recorded_it() {
+    let dir = dir_with_recording();
+    set_partition_duration(&dir, 100);
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (70, "passes"), "the same build gives another verdict: {}", output.out);
+    std::fs::remove_file(dir.path("kept.trace")).unwrap();
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (0, "passes"), "{}", output.out);
 }
 
 #[test]
-fn other_checks_than_recorded_are_a_different_violation() {
-    let folder = recorded();
-    let text = folder.read(RECORDED);
+fn different_failed_checks_are_a_different_violation() {
+    let dir = dir_with_recording();
+    let text = dir.read(RECORDED);
     let (before, explicit) = text.split_at(text.find("[explicit]").unwrap());
     let other = explicit.replacen("\"split_brain\"", "\"election_safety\"", 1);
     assert_ne!(other, explicit);
     let other = format!("{before}{other}");
     let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
-    folder.write(RECORDED, &other.replace(digest, &"0".repeat(32)));
-    std::fs::remove_file(folder.path("kept.trace")).unwrap();
-    let (ran, result) = replay(&folder);
-    assert_eq!((ran.code, result.as_str()), (1, "different_violation"), "{}", ran.out);
+    dir.write(RECORDED, &other.replace(digest, &"0".repeat(32)));
+    std::fs::remove_file(dir.path("kept.trace")).unwrap();
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (1, "different_violation"), "{}", output.out);
 }
 
 #[test]
-fn an_unknown_version_is_refused_and_named() {
-    let folder = recorded();
-    folder.write(RECORDED, &folder.read(RECORDED).replacen("version = 1", "version = 2", 1));
-    let ran = folder.run(&format!("replay {RECORDED}"));
-    assert_eq!(ran.code, 65);
-    assert!(ran.err.contains("version"), "{}", ran.err);
+fn unknown_version_is_rejected() {
+    let dir = dir_with_recording();
+    dir.write(RECORDED, &dir.read(RECORDED).replacen("version = 1", "version = 2", 1));
+    let output = dir.run(&format!("replay {RECORDED}"));
+    assert_eq!(output.code, 65);
+    assert!(output.err.contains("version"), "{}", output.err);
 }
 
-/// The line in the document finds the commit that broke a run, and skips one that does not build or cannot judge it.
+/// The documented `git bisect` command finds the commit that broke a run, and skips commits that do not build or cannot
+/// check it.
 #[cfg(unix)]
 #[test]
-fn git_bisect_takes_the_exit_codes_of_replay() {
-    let folder = recorded();
+fn git_bisect_works_with_replay_exit_codes() {
+    let dir = dir_with_recording();
     let run = |program: &str, arguments: &[&str]| {
-        let done = Command::new(program).current_dir(folder.path(".")).args(arguments).output().unwrap();
+        let done = Command::new(program).current_dir(dir.path(".")).args(arguments).output().unwrap();
         let text = String::from_utf8_lossy(&done.stdout).into_owned();
         assert!(done.status.success(), "{program} {arguments:?}: {text}{}", String::from_utf8_lossy(&done.stderr));
         text
@@ -175,7 +183,7 @@ fn git_bisect_takes_the_exit_codes_of_replay() {
     let bodies =
         ["--system raft", "--system raft", "--check-steps x", "--system dual-primary", "--system dual-primary"];
     for (number, arguments) in bodies.iter().enumerate() {
-        folder.write("schism", &format!("#!/bin/sh\n# {number}\nexec '{schism}' \"$@\" {arguments}\n"));
+        dir.write("schism", &format!("#!/bin/sh\n# {number}\nexec '{schism}' \"$@\" {arguments}\n"));
         run("chmod", &["+x", "schism"]);
         run("git", &["add", "schism"]);
         run("git", &["commit", "--quiet", "-m", &format!("commit {number}")]);
@@ -185,7 +193,7 @@ fn git_bisect_takes_the_exit_codes_of_replay() {
     let line = line.replace("cargo build --locked", "true").replace("target/debug/schism", "./schism");
     run("git", &["bisect", "start", "HEAD", "HEAD~4"]);
     let said = run("sh", &["-c", &format!("{} || true", line.replace("FILE", RECORDED))]);
-    // The one that says nothing lies between the last good and the first bad one.
+    // The skipped commit lies between the last good and the first bad one.
     assert!(said.contains("commit 3") || said.contains("only 'skip'ped commits left"), "{said}");
     assert!(!said.contains("commit 1 is the first bad"), "{said}");
 }

@@ -1,25 +1,25 @@
-//! A failing run becomes small, stays failing, and replays from its file in a fresh process.
+//! Tests that a failing run shrinks, still fails, and replays from its file in a fresh process.
 
-use super::folder::{Folder, Ran};
+use super::test_dir::{CommandOutput, TestDir};
 use super::transcript::assert_transcript;
 
 const RECORDED: &str = "target/schism/small-dual-primary-3";
-const SHRUNK: &str = "target/schism/small-dual-primary-3-shrunk";
+const SHRUNK_SUFFIX: &str = "target/schism/small-dual-primary-3-shrunk";
 
-fn shrink(folder: &Folder, arguments: &str) -> Ran {
-    let ran = folder.run(&format!("shrink {arguments}"));
-    assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
-    ran
+fn shrink(dir: &TestDir, arguments: &str) -> CommandOutput {
+    let output = dir.run(&format!("shrink {arguments}"));
+    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+    output
 }
 
 #[test]
-fn a_recorded_fork_becomes_small_and_replays_identically() {
-    let folder = Folder::new();
-    let ran = folder.run("run small.toml --system dual-primary --seed 3");
-    let recorded = folder.recorded(RECORDED);
-    assert!(ran.out.contains(&format!("smaller: schism shrink {recorded}")), "{}", ran.out);
-    let line = shrink(&folder, &format!("{recorded} --format json --jobs 2")).last();
-    let shrunk = folder.recorded(SHRUNK);
+fn recorded_split_brain_shrinks_and_replays_identically() {
+    let dir = TestDir::new();
+    let output = dir.run("run small.toml --system dual-primary --seed 3");
+    let recorded = dir.recorded(RECORDED);
+    assert!(output.out.contains(&format!("minimize: schism shrink {recorded}")), "{}", output.out);
+    let line = shrink(&dir, &format!("{recorded} --format json --jobs 2")).last();
+    let shrunk = dir.recorded(SHRUNK_SUFFIX);
     assert_eq!((line["kind"].as_str(), line["check"].as_str()), (Some("shrink"), Some("split_brain")));
     assert_eq!((line["file"].as_str(), line["finished"].as_bool()), (Some(&*shrunk), Some(true)));
     let after = |field: &str| line[format!("{field}_after")].as_u64().unwrap();
@@ -27,50 +27,50 @@ fn a_recorded_fork_becomes_small_and_replays_identically() {
     assert!(after("nodes") == 2 && line["nodes_before"] == 3, "{line}");
     assert_eq!(line["necessity"][0]["needed"], true, "{line}");
 
-    let replayed = folder.run(&format!("replay {shrunk} --format json"));
+    let replayed = dir.run(&format!("replay {shrunk} --format json"));
     assert_eq!((replayed.code, replayed.last()["result"].as_str()), (1, Some("identical")), "{}", replayed.out);
     assert_eq!(replayed.lines()[0]["violations"][0]["check"], "split_brain");
-    let trace = std::fs::metadata(folder.path(&shrunk.replace(".toml", ".trace"))).unwrap();
-    assert!(trace.len() < 16_384, "{} bytes are no small sidecar", trace.len());
+    let trace = std::fs::metadata(dir.path(&shrunk.replace(".toml", ".trace"))).unwrap();
+    assert!(trace.len() < 16_384, "the trace should be small, but has {} bytes", trace.len());
 
-    // From the scenario, on another number of threads: the same file, byte by byte.
-    shrink(&folder, "small.toml --system dual-primary --seed 3 --jobs 1 --out other.toml");
-    assert_eq!(folder.read("other.toml"), folder.read(shrunk));
+    // Shrinking from the scenario with a different number of jobs gives a byte-identical file.
+    shrink(&dir, "small.toml --system dual-primary --seed 3 --jobs 1 --out other.toml");
+    assert_eq!(dir.read("other.toml"), dir.read(shrunk));
 }
 
 #[test]
-fn people_are_told_what_is_left_and_what_each_part_is_needed_for() {
-    let folder = Folder::new();
-    assert_transcript(&folder, "shrink");
-    let file = folder.read(folder.recorded(SHRUNK));
-    for left in ["nemesis", "[expect", "[[faults]]", "pause"] {
-        assert!(!file.contains(left), "{left} is no part of what happens: {file}");
+fn report_lists_remaining_faults_and_their_necessity() {
+    let dir = TestDir::new();
+    assert_transcript(&dir, "shrink");
+    let file = dir.read(dir.recorded(SHRUNK_SUFFIX));
+    for removed in ["nemesis", "[expect", "[[faults]]", "pause"] {
+        assert!(!file.contains(removed), "{removed} should have been removed: {file}");
     }
 }
 
 #[test]
-fn the_exit_code_says_whether_there_was_something_to_shrink() {
-    let folder = Folder::new();
-    assert_transcript(&folder, "shrink-nothing");
-    assert_eq!(folder.run("run small.toml --system dual-primary --seed 3").code, 1);
-    let recorded = folder.recorded(RECORDED);
-    assert_eq!(folder.run(&format!("shrink {recorded} --system raft")).code, 64);
-    let healed = folder.read(&recorded).replace("for_ms = 2000", "for_ms = 20");
-    folder.write(&recorded, &healed);
-    let ran = folder.run(&format!("shrink {recorded}"));
-    assert_eq!(ran.code, 70, "the very build that recorded it: {}{}", ran.out, ran.err);
-    std::fs::remove_file(folder.path(&recorded.replace(".toml", ".trace"))).unwrap();
-    assert_eq!(folder.run(&format!("shrink {recorded}")).code, 2);
+fn exit_code_reports_whether_there_was_a_failure_to_shrink() {
+    let dir = TestDir::new();
+    assert_transcript(&dir, "shrink-nothing");
+    assert_eq!(dir.run("run small.toml --system dual-primary --seed 3").code, 1);
+    let recorded = dir.recorded(RECORDED);
+    assert_eq!(dir.run(&format!("shrink {recorded} --system raft")).code, 64);
+    let healed = dir.read(&recorded).replace("for_ms = 2000", "for_ms = 20");
+    dir.write(&recorded, &healed);
+    let output = dir.run(&format!("shrink {recorded}"));
+    assert_eq!(output.code, 70, "the same build recorded a violation: {}{}", output.out, output.err);
+    std::fs::remove_file(dir.path(&recorded.replace(".toml", ".trace"))).unwrap();
+    assert_eq!(dir.run(&format!("shrink {recorded}")).code, 2);
 }
 
 #[test]
-fn a_shrunk_run_is_kept_with_its_trace_and_never_in_ci() {
-    let folder = Folder::new();
+fn save_writes_recording_and_trace_except_in_ci() {
+    let dir = TestDir::new();
     let arguments = "shrink small.toml --system dual-primary --seed 3 --save";
-    let output = folder.command(arguments).env("CI", "1").output().unwrap();
+    let output = dir.command(arguments).env("CI", "1").output().unwrap();
     assert_eq!(output.status.code(), Some(64));
-    assert!(!folder.path("sims").exists());
-    assert_eq!(folder.run(arguments).code, 0);
-    let saved = folder.recorded("sims/regressions/small-dual-primary-3-shrunk");
-    assert!(folder.path(&saved.replace(".toml", ".trace")).exists());
+    assert!(!dir.path("sims").exists());
+    assert_eq!(dir.run(arguments).code, 0);
+    let saved = dir.recorded("sims/regressions/small-dual-primary-3-shrunk");
+    assert!(dir.path(&saved.replace(".toml", ".trace")).exists());
 }

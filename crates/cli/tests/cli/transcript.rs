@@ -3,17 +3,17 @@
 //! A file in `tests/transcripts/` holds commands on lines that start with `$ schism`, each followed by its output and exit code.
 //! `[..]` matches any text within a line, and `...` any lines. `SNAPSHOTS=overwrite cargo test` updates the output.
 
-use super::folder::{Folder, Ran};
+use super::test_dir::{CommandOutput, TestDir};
 use std::path::Path;
 
 /// Runs the commands of a transcript in order, and compares the result with the file.
 #[track_caller]
-pub(crate) fn assert_transcript(folder: &Folder, name: &str) {
+pub(crate) fn assert_transcript(dir: &TestDir, name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/transcripts/{name}.txt"));
     let mut actual = Vec::new();
     for line in std::fs::read_to_string(&path).unwrap().lines().filter(|line| line.starts_with("$ schism")) {
         let arguments = line.splitn(3, ' ').nth(2).unwrap_or_default();
-        let Ran { code, out, err } = folder.command(arguments).env("LC_ALL", "C").output().unwrap().into();
+        let CommandOutput { code, out, err } = dir.command(arguments).env("LC_ALL", "C").output().unwrap().into();
         let err = if err.is_empty() { err } else { format!("[stderr]\n{err}") };
         actual.push(format!("{line}\n{out}{err}[exit {code}]\n"));
     }

@@ -1,63 +1,63 @@
-//! What the testbed finds, measured: every planted bug is hunted with one nemesis.
+//! Measures how quickly each injected bug is detected, using the same nemesis for all bugs.
 //!
-//! * [`hunt`](mod@hunt): how many seeds it takes to find a bug.
-//! * [`table`]: the result, for people.
+//! * [`detection`]: counts the seeds needed to detect a bug.
+//! * [`table`]: formats the results as text and Markdown.
 
-pub(crate) mod hunt;
+pub(crate) mod detection;
 pub(crate) mod table;
 
-use crate::systems::planted::Bug;
-use hunt::Hunted;
-use schism::shrink::Size;
+use crate::systems::injected::Bug;
+use detection::DetectionStats;
+use schism::shrink::ScenarioSize;
 
-/// The scenario in which all planted bugs are hunted.
+/// The scenario used to detect all injected bugs.
 pub(crate) const SCENARIO: &str = "every-fault";
 
-/// What is known of one bug after a hunt.
+/// The detection results for one bug.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Entry {
-    /// The bug.
+pub(crate) struct BugResult {
+    /// The injected bug.
     pub bug: Bug,
-    /// How the hunt went.
-    pub hunted: Hunted,
-    /// The first run that showed it, shrunk: its size before and after.
-    pub shrunk: Option<(Size, Size)>,
+    /// Detection statistics.
+    pub detection: DetectionStats,
+    /// The size of the first failing run before and after shrinking.
+    pub shrunk: Option<(ScenarioSize, ScenarioSize)>,
 }
 
-/// Runs of the system without a bug.
+/// Results of the control runs, which use the system without an injected bug.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Clean {
-    /// How many seeds.
+pub(crate) struct ControlResults {
+    /// The number of seeds run.
     pub seeds: u64,
-    /// In how many of them a check failed, or a process panicked or hung.
+    /// The number of seeds in which a check failed, or a process panicked or hung.
     pub false_alarms: u64,
-    /// How many prove nothing.
+    /// The number of inconclusive seeds.
     pub inconclusive: u64,
 }
 
-/// A whole census.
+/// The detection results for all selected bugs.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Census {
-    /// The bugs, in their order.
-    pub entries: Vec<Entry>,
-    /// The system without a bug, under the same nemesis.
-    pub clean: Clean,
-    /// The most seeds that one bug was given.
+pub(crate) struct DetectionReport {
+    /// One result per bug, in the order in which the bugs were run.
+    pub entries: Vec<BugResult>,
+    /// Results for the system without an injected bug, under the same nemesis.
+    pub control: ControlResults,
+    /// The maximum number of seeds per bug.
     pub budget: u64,
 }
 
-impl Census {
-    /// How many bugs were found.
-    pub(crate) fn found(&self) -> usize {
-        self.entries.iter().filter(|entry| entry.hunted.is_found()).count()
+impl DetectionReport {
+    /// Returns the number of bugs detected.
+    pub(crate) fn detected_count(&self) -> usize {
+        self.entries.iter().filter(|entry| entry.detection.is_detected()).count()
     }
 
-    /// How many bugs were found within so many seeds, by the median over the starting seeds.
-    pub(crate) fn found_within(&self, seeds: u64) -> usize {
-        self.entries.iter().filter(|entry| entry.hunted.median().is_some_and(|median| median <= seeds)).count()
+    /// Returns the number of bugs whose median number of seeds to detection is at most `seeds`.
+    pub(crate) fn detected_within(&self, seeds: u64) -> usize {
+        self.entries.iter().filter(|entry| entry.detection.median_seeds().is_some_and(|median| median <= seeds)).count()
     }
 
-    /// The median number of faults in the shrunk runs (the lower of the middle two); `None` if nothing was shrunk.
+    /// Returns the lower median of the number of faults in the shrunk runs, or `None` if no run was shrunk.
     pub(crate) fn median_faults(&self) -> Option<usize> {
         let mut faults: Vec<usize> =
             self.entries.iter().filter_map(|entry| entry.shrunk.map(|(_, after)| after.faults)).collect();

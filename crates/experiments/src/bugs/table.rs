@@ -1,148 +1,156 @@
-//! A census as text: one line for each bug in the terminal, and a page in `docs/`.
+//! Formats a detection report as a terminal table and as a Markdown page.
 
-use super::{Census, Entry};
-use crate::systems::planted::{Bug, Species};
-use schism_viewer::style::{WIDTH, count, wrap};
+use super::{BugResult, DetectionReport};
+use crate::systems::injected::{Bug, BugInfo};
+use schism_viewer::style::{LINE_WIDTH, pluralize, wrap};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// A warning about the share of found bugs.
-const TUNED: &str =
-    "nemesis and checks were tuned on these bugs: the share is no estimate of how many others they would find";
+/// A caveat printed with the detection rate.
+const TUNING_CAVEAT: &str =
+    "the nemesis and checks were tuned on these bugs, so this rate does not predict detection of other bugs";
 
-/// Columns of the terminal's table: bug, seeds to detection, check, faults.
-const COLUMNS: (usize, usize, usize) = (28, 16, 22);
+/// The widths of the bug, seeds and check columns in the terminal.
+const COLUMN_WIDTHS: (usize, usize, usize) = (28, 16, 22);
 
-/// The table's head.
-pub(crate) fn head() -> String {
-    let (bug, seeds, check) = COLUMNS;
+/// Returns the header row.
+pub(crate) fn format_header() -> String {
+    let (bug, seeds, check) = COLUMN_WIDTHS;
     format!("{:bug$}{:seeds$}{:check$}{}", "bug", "seeds (median)", "found by", "faults needed")
 }
 
-/// A bug's line.
-pub(crate) fn line(entry: &Entry) -> String {
-    let (bug, seeds, check) = COLUMNS;
-    let hunted = &entry.hunted;
-    let found_by = hunted.strongest.map_or("", |check| check.name());
-    let line =
-        format!("{:bug$}{:seeds$}{found_by:check$}{}", entry.bug.name(), seeds_to_detection(entry), faults(entry));
+/// Returns the row for one bug.
+pub(crate) fn format_row(entry: &BugResult) -> String {
+    let (bug, seeds, check) = COLUMN_WIDTHS;
+    let stats = &entry.detection;
+    let found_by = stats.primary_check.map_or("", |check| check.name());
+    let line = format!(
+        "{:bug$}{:seeds$}{found_by:check$}{}",
+        entry.bug.name(),
+        format_seeds_to_detection(entry),
+        format_faults(entry)
+    );
     line.trim_end().to_owned()
 }
 
-fn seeds_to_detection(entry: &Entry) -> String {
-    let hunted = &entry.hunted;
-    match hunted.median() {
-        Some(median) => format!("{median} ({})", count(hunted.detections(), "start")),
-        None => format!("not in {}", hunted.seeds()),
+fn format_seeds_to_detection(entry: &BugResult) -> String {
+    let stats = &entry.detection;
+    match stats.median_seeds() {
+        Some(median) => format!("{median} ({})", pluralize(stats.detection_count(), "start")),
+        None => format!("not in {}", stats.total_seeds()),
     }
 }
 
-fn faults(entry: &Entry) -> String {
+fn format_faults(entry: &BugResult) -> String {
     match &entry.shrunk {
         Some((_, after)) if after.message_faults > 0 => {
-            format!("{} + {}", after.faults, count(after.message_faults as u64, "message fault"))
+            format!("{} + {}", after.faults, pluralize(after.message_faults as u64, "message fault"))
         }
         Some((_, after)) => after.faults.to_string(),
         None => String::new(),
     }
 }
 
-/// The summary of a census, below its table.
-pub(crate) fn summary(census: &Census) -> String {
-    let Census { entries, clean, budget } = census;
+/// Returns the summary printed below the table.
+pub(crate) fn format_summary(report: &DetectionReport) -> String {
+    let DetectionReport { entries, control, budget } = report;
     let mut text = format!(
-        "{} of {} found within {budget} seeds, {} within 50 (median over the starts that found it)",
-        census.found(),
-        count(entries.len() as u64, "bug"),
-        census.found_within(50)
+        "{} of {} found within {budget} seeds, {} within 50 (median over successful starts)",
+        report.detected_count(),
+        pluralize(entries.len() as u64, "bug"),
+        report.detected_within(50)
     );
-    if let Some(median) = census.median_faults() {
-        write!(text, "; shrunk to {} in the median", count(median as u64, "fault")).expect("writing to a string");
+    if let Some(median) = report.median_faults() {
+        write!(text, "; shrunk to a median of {}", pluralize(median as u64, "fault"))
+            .expect("writing to a String cannot fail");
     }
-    if clean.seeds > 0 {
-        write!(text, "; {} in {} clean seeds of raft", count(clean.false_alarms, "false alarm"), clean.seeds)
-            .expect("writing to a string");
+    if control.seeds > 0 {
+        write!(text, "; {} in {} clean seeds of raft", pluralize(control.false_alarms, "false alarm"), control.seeds)
+            .expect("writing to a String cannot fail");
     }
-    if entries.iter().any(|entry| !Bug::UNTUNED.contains(&entry.bug)) {
-        write!(text, "; {TUNED}").expect("writing to a string");
+    if entries.iter().any(|entry| !Bug::HELD_OUT.contains(&entry.bug)) {
+        write!(text, "; {TUNING_CAVEAT}").expect("writing to a String cannot fail");
     }
-    wrap(&text, WIDTH, 2)
+    wrap(&text, LINE_WIDTH, 2)
 }
 
-/// Why a hunt found nothing, if it did not.
-fn why_not(entry: &Entry) -> Option<String> {
-    let hunted = &entry.hunted;
-    (!hunted.is_found()).then(|| {
-        let mut why = format!("not found in {}", count(hunted.seeds(), "seed"));
-        for (number, what) in [
-            (hunted.panics, "a process panicked and no check failed"),
-            (hunted.hangs, "the run hung"),
-            (hunted.excused, "the system without the bug failed too"),
+/// Explains why the bug was not detected. Returns `None` if it was.
+fn explain_miss(entry: &BugResult) -> Option<String> {
+    let stats = &entry.detection;
+    (!stats.is_detected()).then(|| {
+        let mut reason = format!("not found in {}", pluralize(stats.total_seeds(), "seed"));
+        for (number, description) in [
+            (stats.panics, "a process panicked and no check failed"),
+            (stats.hangs, "the run hung"),
+            (stats.baseline_failures, "the system without the bug failed too"),
         ] {
             if number > 0 {
-                write!(why, "; in {number} of them {what}").expect("writing to a string");
+                write!(reason, "; in {number} of them {description}").expect("writing to a String cannot fail");
             }
         }
-        match entry.bug.species().hides {
-            Some(hides) => why + ". " + hides,
-            None => why + ".",
+        match entry.bug.info().rarity_reason {
+            Some(hides) => reason + ". " + hides,
+            None => reason + ".",
         }
     })
 }
 
-/// The page `docs/BUGS.md`.
-pub(crate) fn markdown(census: &Census, command: &str) -> String {
+/// Returns the contents of `docs/BUGS.md`.
+pub(crate) fn format_markdown(report: &DetectionReport, command: &str) -> String {
     let mut page = format!(
-        "# Planted bugs: what the testbed finds\n\n\
-         Bugs of the kinds that engineers ship, each in a system of its own (`cargo experiments run SCENARIO\n\
-         --system NAME`), hunted with one nemesis: the scenario `every-fault`, 20 simulated seconds of all faults, the same\n\
-         for all bugs and for the system without one. A seed finds a bug if a check of the history or of the protocol\n\
-         fails, if it fails again when the run is repeated, and if the system without the bug passes that seed. A\n\
-         panic or a hang alone does not count. `docs/CHECKING.md` describes the checks.\n\n\
-         This page is written by `{command}`.\n\
-         *Seeds* is how many seeds it takes to find the bug: the median over the starting seeds that found it, with\n\
-         their number. *Check* is the strongest that failed at the first detection. *Faults* is what the\n\
-         first failure needs after shrinking: faults, and faults of single messages.\n\n\
-         | bug | system | layer | what it does | seeds | check | faults | seen in the wild |\n\
-         |---|---|---|---|---|---|---|---|\n"
+        "# Detection of injected bugs\n\n\
+        Each bug is modelled on a real one and injected into a separate system (`cargo experiments run SCENARIO\n\
+        --system NAME`). All bugs, and the system without a bug, run under the same nemesis: the `every-fault`\n\
+        scenario, which injects every kind of fault for 20 simulated seconds. A seed detects a bug if a history or\n\
+        protocol check fails, the failure is reproducible, and the system without the bug passes the same seed. A\n\
+        panic or hang alone does not count. `docs/CHECKING.md` describes the checks.\n\n\
+        This page is generated by `{command}`.\n\
+        *Seeds* is the median number of seeds to detection, followed by the number of starting seeds that led to a\n\
+        detection. *Check* is the highest-priority check that failed in the first detection. *Faults* is the number\n\
+        of faults and single-message faults left in the first failure after shrinking.\n\n\
+        | bug | system | layer | behaviour | seeds | check | faults | real-world example |\n\
+        |---|---|---|---|---|---|---|---|\n"
     );
-    for entry in &census.entries {
-        let Species { layer, does, seen: (place, address), base, .. } = entry.bug.species();
-        let check = entry.hunted.strongest.map_or("", |check| check.name());
+    for entry in &report.entries {
+        let BugInfo { layer, description, reference: (source, url), base, .. } = entry.bug.info();
+        let check = entry.detection.primary_check.map_or("", |check| check.name());
         writeln!(
             page,
             "| `{}` | {} | {} | {} | {} | {check} | {} | {} |",
             entry.bug,
             base.system(),
             layer.name(),
-            does,
-            seeds_to_detection(entry),
-            faults(entry),
-            format_args!("[{place}]({address})")
+            description,
+            format_seeds_to_detection(entry),
+            format_faults(entry),
+            format_args!("[{source}]({url})")
         )
-        .expect("writing to a string");
+        .expect("writing to a String cannot fail");
     }
-    writeln!(page, "\n{}.\n", summary(census).replace("\n  ", "\n")).expect("writing to a string");
-    let missed: Vec<String> =
-        census.entries.iter().filter_map(|entry| Some(format!("* `{}`: {}\n", entry.bug, why_not(entry)?))).collect();
+    writeln!(page, "\n{}.\n", format_summary(report).replace("\n  ", "\n")).expect("writing to a String cannot fail");
+    let missed: Vec<String> = report
+        .entries
+        .iter()
+        .filter_map(|entry| Some(format!("* `{}`: {}\n", entry.bug, explain_miss(entry)?)))
+        .collect();
     if !missed.is_empty() {
         page += "## Not found\n\n";
         page += &missed.concat();
         page.push('\n');
     }
-    page += "## Which check finds what\n\n| check | bugs at whose detection it failed |\n|---|---|\n";
-    for (check, bugs) in by_check(census) {
+    page += "## Bugs by check\n\n| check | bugs detected |\n|---|---|\n";
+    for (check, bugs) in bugs_by_check(report) {
         let names: Vec<String> = bugs.iter().map(|bug| format!("`{bug}`")).collect();
-        writeln!(page, "| {check} | {} |", names.join(", ")).expect("writing to a string");
+        writeln!(page, "| {check} | {} |", names.join(", ")).expect("writing to a String cannot fail");
     }
-    page += "\nThe check `convergence` is a part of `liveness`, and `panic` is not counted here.\n";
+    page += "\nThe `convergence` check is part of `liveness`. `panic` is not counted here.\n";
     page
 }
 
-fn by_check(census: &Census) -> BTreeMap<&'static str, Vec<Bug>> {
+fn bugs_by_check(report: &DetectionReport) -> BTreeMap<&'static str, Vec<Bug>> {
     let mut finds: BTreeMap<&'static str, Vec<Bug>> = BTreeMap::new();
-    for entry in &census.entries {
-        for check in entry.hunted.checks.keys() {
+    for entry in &report.entries {
+        for check in entry.detection.checks.keys() {
             finds.entry(check.name()).or_default().push(entry.bug);
         }
     }
@@ -152,34 +160,35 @@ fn by_check(census: &Census) -> BTreeMap<&'static str, Vec<Bug>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bugs::Clean;
-    use crate::bugs::hunt::Hunted;
+    use crate::bugs::ControlResults;
+    use crate::bugs::detection::DetectionStats;
     use schism::check::CheckName;
 
     #[test]
-    fn what_was_not_found_says_why() {
+    fn undetected_bugs_are_explained() {
         let checks = [(CheckName::CommitQuorum, 2)].into();
-        let found = Hunted {
+        let found = DetectionStats {
             seeds_to_detection: vec![3, 8],
-            first: Some(2),
-            strongest: Some(CheckName::CommitQuorum),
+            first_seed: Some(2),
+            primary_check: Some(CheckName::CommitQuorum),
             checks,
-            ..Hunted::default()
+            ..DetectionStats::default()
         };
-        let vain = Hunted { in_vain: 9, panics: 2, ..Hunted::default() };
-        let entry = |bug: Bug, hunted| Entry { bug, hunted, shrunk: None };
-        let hides = Bug::RaftUnfenced.species().hides.expect("it says why");
-        let hidden = Hunted { in_vain: 9, ..Hunted::default() };
+        let undetected = DetectionStats { unsuccessful_seeds: 9, panics: 2, ..DetectionStats::default() };
+        let entry = |bug: Bug, stats| BugResult { bug, detection: stats, shrunk: None };
+        let explanation = Bug::RaftUnfenced.info().rarity_reason.expect("the bug has an explanation");
+        let hidden = DetectionStats { unsuccessful_seeds: 9, ..DetectionStats::default() };
         let entries =
-            vec![entry(Bug::LeaseRead, found), entry(Bug::BlankStart, vain), entry(Bug::RaftUnfenced, hidden)];
-        let census = Census { entries, clean: Clean { seeds: 5, ..Clean::default() }, budget: 9 };
-        assert_eq!(line(&census.entries[0]), "lease-read                  3 (2 starts)    commit_quorum");
-        assert_eq!(line(&census.entries[1]), "blank-start                 not in 9");
-        assert!(summary(&census).starts_with("1 of 3 bugs found within 9 seeds, 1 within 50"));
-        assert!(summary(&census).replace("\n  ", " ").ends_with(TUNED), "{}", summary(&census));
-        let page = markdown(&census, "schism bugs");
+            vec![entry(Bug::LeaseRead, found), entry(Bug::BlankStart, undetected), entry(Bug::RaftUnfenced, hidden)];
+        let report =
+            DetectionReport { entries, control: ControlResults { seeds: 5, ..ControlResults::default() }, budget: 9 };
+        assert_eq!(format_row(&report.entries[0]), "lease-read                  3 (2 starts)    commit_quorum");
+        assert_eq!(format_row(&report.entries[1]), "blank-start                 not in 9");
+        assert!(format_summary(&report).starts_with("1 of 3 bugs found within 9 seeds, 1 within 50"));
+        assert!(format_summary(&report).replace("\n  ", " ").ends_with(TUNING_CAVEAT), "{}", format_summary(&report));
+        let page = format_markdown(&report, "schism bugs");
         assert!(page.contains("* `blank-start`: not found in 9 seeds; in 2 of them a process panicked"), "{page}");
-        assert!(page.contains(&format!("not found in 9 seeds. {hides}\n")), "{page}");
+        assert!(page.contains(&format!("not found in 9 seeds. {explanation}\n")), "{page}");
         assert!(page.contains("| commit_quorum | `lease-read` |"), "{page}");
     }
 }

@@ -1,126 +1,129 @@
-//! `schism bugs`: the planted bugs, and how many seeds it takes to find each.
+//! `schism bugs`: lists the injected bugs and measures their detection.
 
-use crate::bugs::hunt::{Terms, hunt};
-use crate::bugs::{Census, Clean, Entry, SCENARIO, table};
-use crate::systems::planted::{Bug, Species};
+use crate::bugs::detection::{DetectionConfig, measure_detection};
+use crate::bugs::{BugResult, ControlResults, DetectionReport, SCENARIO, table};
+use crate::systems::injected::{Bug, BugInfo};
 use clap::Args;
 use schism::check::CheckName;
-use schism::report::file::write_whole;
-use schism::rng::seeds::Seeds;
+use schism::report::atomic_file::write_atomic;
+use schism::rng::seeds::SeedRange;
 use schism::run::System;
-use schism::run::{Options, Verdict, run};
+use schism::run::{RunOptions, Verdict, run};
 use schism::scenario::{self, Scenario};
-use schism::shrink::{Limits, RunOracle, Size, shrink};
-use schism::sweep::{Fate, Pool, sweep};
-use schism_cli::report::{Report, Text};
-use schism_cli::{Exit, Failure, Jobs, Terminal, unknown};
+use schism::shrink::{InProcessOracle, ScenarioSize, ShrinkLimits, shrink};
+use schism::sweep::{SeedResult, SweepConfig, sweep};
+use schism_cli::report::{Report, TextBuilder};
+use schism_cli::{CliError, CommandStatus, JobsArg, Terminal, unknown_name_message};
 use schism_viewer::Program;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 
-/// The file that `--write` writes, in a checkout.
-const PAGE: &str = "docs/BUGS.md";
-/// Simulated seconds that shrinking one failure may spend.
+/// The file updated by `--write`, relative to the repository root.
+const REPORT_PATH: &str = "docs/BUGS.md";
+/// The budget for shrinking one failure, in simulated seconds.
 const SHRINK_BUDGET_S: u64 = 3000;
 
 /// Arguments of `schism bugs`.
 #[derive(Args)]
-pub struct Bugs {
-    /// Only these bugs, separated by commas [default: those on which nemesis and checks were tuned].
-    #[arg(value_name = "NAME", value_parser = bug, value_delimiter = ',')]
+pub struct BugsArgs {
+    /// Comma-separated bugs to select [default: the bugs on which the nemesis and checks were tuned].
+    #[arg(value_name = "NAME", value_parser = parse_bug, value_delimiter = ',')]
     names: Vec<Bug>,
-    /// Only the bugs on which neither nemesis nor checks were tuned.
+    /// Select only the bugs on which the nemesis and checks were not tuned.
     #[arg(long, conflicts_with = "names")]
-    untuned: bool,
-    /// Hunt them, instead of listing them.
+    held_out: bool,
+    /// Measure the seeds needed to detect each bug, instead of listing the bugs.
     #[arg(long)]
-    hunt: bool,
-    /// From how many starting seeds each bug is hunted.
+    measure: bool,
+    /// Number of starting seeds to try for each bug.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     starts: u64,
-    /// The most seeds that one bug gets, over all starts.
+    /// Maximum number of seeds per bug, across all starting seeds.
     #[arg(long, default_value_t = 2000, value_parser = clap::value_parser!(u64).range(1..))]
     budget: u64,
-    /// How many seeds of the system without a bug must be clean.
+    /// Number of seeds to run without an injected bug, to check for false alarms.
     #[arg(long, default_value_t = 300)]
     clean: u64,
     #[command(flatten)]
-    jobs: Jobs,
-    /// Wall-clock seconds after which a seed counts as hung.
+    jobs: JobsArg,
+    /// Wall-clock limit per seed, in seconds.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
-    watchdog: u64,
-    /// Write docs/BUGS.md of the checkout in the working directory.
-    #[arg(long, conflicts_with_all = ["names", "untuned"], requires = "hunt")]
+    seed_timeout: u64,
+    /// Update docs/BUGS.md in the current checkout.
+    #[arg(long, conflicts_with_all = ["names", "held_out"], requires = "measure")]
     write: bool,
 }
 
-impl Bugs {
-    /// Hunts, shrinks, runs the clean system, prints.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let bugs: Vec<Bug> = match (self.names.is_empty(), self.untuned) {
+impl BugsArgs {
+    /// Lists the bugs or, with `--measure`, measures their detection and prints the report.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let bugs: Vec<Bug> = match (self.names.is_empty(), self.held_out) {
             (false, _) => self.names.clone(),
-            (_, true) => Bug::UNTUNED.to_vec(),
-            (true, false) if self.hunt => Bug::tuned().collect(),
+            (_, true) => Bug::HELD_OUT.to_vec(),
+            (true, false) if self.measure => Bug::tuned().collect(),
             (true, false) => Bug::ALL.to_vec(),
         };
-        if !self.hunt {
+        if !self.measure {
             return list(&bugs, terminal);
         }
-        if self.write && !Path::new(PAGE).is_file() {
-            return Err(Failure::Usage(format!("--write updates {PAGE}: run it at the top of a checkout")));
+        if self.write && !Path::new(REPORT_PATH).is_file() {
+            return Err(CliError::Usage(format!("cannot find {REPORT_PATH}; run --write from the repository root")));
         }
-        let scenario = scenario::load(SCENARIO).map_err(Failure::from)?.prefer_fast();
-        let pool = Pool { jobs: self.jobs.count(), watchdog: Duration::from_secs(self.watchdog) };
-        let terms = Terms { starts: self.starts, budget: self.budget, pool };
+        let scenario = scenario::load(SCENARIO).map_err(CliError::from)?.prefer_fast();
+        let pool = SweepConfig { jobs: self.jobs.count(), seed_timeout: Duration::from_secs(self.seed_timeout) };
+        let config = DetectionConfig { starts: self.starts, budget: self.budget, pool };
         if !terminal.json {
-            terminal.line(&table::head())?;
+            terminal.line(&table::format_header())?;
         }
         let mut entries = Vec::new();
         for bug in bugs {
             let bar = terminal.progress(self.budget, bug.name());
-            let hunted = hunt(&scenario, bug, &terms, &Options::default(), || bar.inc(1));
+            let stats = measure_detection(&scenario, bug, &config, &RunOptions::default(), || bar.inc(1));
             bar.finish_and_clear();
-            let first = hunted.first.zip(hunted.strongest);
-            let shrunk = first.and_then(|(seed, check)| shrunk(&scenario, bug, seed, check, pool.jobs));
-            let entry = Entry { bug, hunted, shrunk };
+            let first = stats.first_seed.zip(stats.primary_check);
+            let shrunk = first.and_then(|(seed, check)| shrink_failure(&scenario, bug, seed, check, pool.jobs));
+            let entry = BugResult { bug, detection: stats, shrunk };
             terminal.report(&entry)?;
             entries.push(entry);
             if terminal.is_closed() {
-                // The reader has gone, and a partial table proves nothing.
-                return Ok(Exit::Inconclusive);
+                // The output was closed, and a partial table is inconclusive.
+                return Ok(CommandStatus::Inconclusive);
             }
         }
-        let clean = self.clean(&scenario, &pool, terminal);
-        let census = Census { entries, clean, budget: self.budget };
-        terminal.report(&census)?;
+        let control = self.run_control(&scenario, &pool, terminal);
+        let report = DetectionReport { entries, control, budget: self.budget };
+        terminal.report(&report)?;
         if self.write {
-            let Bugs { starts, budget, clean, .. } = self;
-            let command =
-                format!("cargo experiments bugs --hunt --starts {starts} --budget {budget} --clean {clean} --write");
-            write_whole(Path::new(PAGE), table::markdown(&census, &command))?;
+            let BugsArgs { starts, budget, clean: control, .. } = self;
+            let command = format!(
+                "cargo experiments bugs --measure --starts {starts} --budget {budget} --clean {control} --write"
+            );
+            write_atomic(Path::new(REPORT_PATH), table::format_markdown(&report, &command))?;
         }
-        Ok(match (census.clean.false_alarms, census.found() == census.entries.len()) {
-            (1.., _) => Exit::Violation,
-            (0, false) => Exit::Inconclusive,
-            (0, true) => Exit::Expected,
+        Ok(match (report.control.false_alarms, report.detected_count() == report.entries.len()) {
+            (1.., _) => CommandStatus::Violation,
+            (0, false) => CommandStatus::Inconclusive,
+            (0, true) => CommandStatus::Expected,
         })
     }
 
-    fn clean(&self, scenario: &Scenario, pool: &Pool, terminal: &Terminal) -> Clean {
-        let mut clean = Clean::default();
+    fn run_control(&self, scenario: &Scenario, pool: &SweepConfig, terminal: &Terminal) -> ControlResults {
+        let mut clean = ControlResults::default();
         let bar = terminal.progress(self.clean, "raft without a bug");
         let scenario = scenario.clone();
-        let job = move |seed| run(&scenario, System::RAFT, seed, &Options::default()).map(|run| run.outcome.verdict);
+        let job = move |seed| run(&scenario, System::RAFT, seed, &RunOptions::default()).map(|run| run.outcome.verdict);
         if self.clean > 0 {
-            sweep(Seeds::first(self.clean), pool, job, |_, fate| {
+            sweep(SeedRange::first(self.clean), pool, job, |_, result| {
                 bar.inc(1);
                 clean.seeds += 1;
-                match fate {
-                    Fate::Done(Ok(Verdict::Pass)) => {}
-                    Fate::Done(Ok(Verdict::Inconclusive)) => clean.inconclusive += 1,
-                    Fate::Done(Ok(Verdict::Violation) | Err(_)) | Fate::Panicked(_) | Fate::Hung => {
+                match result {
+                    SeedResult::Completed(Ok(Verdict::Pass)) => {}
+                    SeedResult::Completed(Ok(Verdict::Inconclusive)) => clean.inconclusive += 1,
+                    SeedResult::Completed(Ok(Verdict::Violation) | Err(_))
+                    | SeedResult::Panicked(_)
+                    | SeedResult::Hung => {
                         clean.false_alarms += 1;
                     }
                 }
@@ -131,44 +134,50 @@ impl Bugs {
     }
 }
 
-/// The sizes before and after shrinking.
-fn shrunk(scenario: &Scenario, bug: Bug, seed: u64, check: CheckName, jobs: usize) -> Option<(Size, Size)> {
+/// Shrinks a failing seed and returns its size before and after.
+fn shrink_failure(
+    scenario: &Scenario,
+    bug: Bug,
+    seed: u64,
+    check: CheckName,
+    jobs: usize,
+) -> Option<(ScenarioSize, ScenarioSize)> {
     let system = bug.system();
-    let recorded = run(scenario, system, seed, &Options::default()).ok()?.recording();
-    let oracle = RunOracle { system, options: Options::default() };
-    let limits = Limits { jobs, simulated_ms: SHRINK_BUDGET_S * 1000 };
+    let recorded = run(scenario, system, seed, &RunOptions::default()).ok()?.to_recording();
+    let oracle = InProcessOracle { system, options: RunOptions::default() };
+    let limits = ShrinkLimits { jobs, simulated_ms: SHRINK_BUDGET_S * 1000 };
     let shrunk = shrink(&recorded, check.name(), &oracle, &limits).ok()?;
     Some((shrunk.before, shrunk.after))
 }
 
-impl Serialize for Entry {
+impl Serialize for BugResult {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (species, hunted, after) = (self.bug.species(), &self.hunted, self.shrunk.map(|(_, after)| after));
+        let (info, stats, after) = (self.bug.info(), &self.detection, self.shrunk.map(|(_, after)| after));
         let line = json!({
-            "name": species.name, "system": species.base.system().name(), "layer": species.layer.name(),
-            "found": hunted.is_found(), "seeds_to_detection": hunted.median(), "starts": hunted.detections(),
-            "seeds": hunted.seeds(), "first_seed": hunted.first,
-            "check": hunted.strongest, "checks": Vec::from_iter(hunted.checks.keys()),
+            "name": info.name, "system": info.base.system().name(), "layer": info.layer.name(),
+            "found": stats.is_detected(), "seeds_to_detection": stats.median_seeds(), "starts": stats.detection_count(),
+            "seeds": stats.total_seeds(), "first_seed": stats.first_seed,
+            "check": stats.primary_check, "checks": Vec::from_iter(stats.checks.keys()),
             "faults_needed": after.map(|size| size.faults), "message_faults_needed": after.map(|size| size.message_faults),
-            "panics": hunted.panics, "hangs": hunted.hangs, "excused": hunted.excused,
+            "panics": stats.panics, "hangs": stats.hangs, "baseline_failures": stats.baseline_failures,
         });
         line.serialize(serializer)
     }
 }
 
-impl Report for Entry {
+impl Report for BugResult {
     const KIND: &str = "bug";
 
-    fn describe(&self, text: &mut Text) {
-        text.line(table::line(self));
+    fn describe(&self, text: &mut TextBuilder) {
+        text.line(table::format_row(self));
     }
 }
 
-impl Serialize for Census {
+impl Serialize for DetectionReport {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Clean { seeds, false_alarms, inconclusive } = self.clean;
+        let ControlResults { seeds, false_alarms, inconclusive } = self.control;
         let line = json!({
-            "bugs": self.entries.len(), "found": self.found(), "found_within_50": self.found_within(50),
+            "bugs": self.entries.len(), "found": self.detected_count(), "found_within_50": self.detected_within(50),
             "budget": self.budget, "median_faults": self.median_faults(),
             "clean_seeds": seeds, "false_alarms": false_alarms, "inconclusive": inconclusive,
         });
@@ -176,50 +185,53 @@ impl Serialize for Census {
     }
 }
 
-impl Report for Census {
+impl Report for DetectionReport {
     const KIND: &str = "bugs";
 
-    fn describe(&self, text: &mut Text) {
-        text.paragraph(None, table::summary(self));
+    fn describe(&self, text: &mut TextBuilder) {
+        text.paragraph(None, table::format_summary(self));
     }
 }
 
-/// A planted bug in the list.
+/// An injected bug, as listed by `schism bugs`.
 #[derive(Serialize)]
-struct ListEntry {
+struct BugListEntry {
     name: &'static str,
     system: &'static str,
     layer: &'static str,
-    does: &'static str,
-    seen: &'static str,
-    address: &'static str,
+    behaviour: &'static str,
+    seen_in: &'static str,
+    url: &'static str,
     #[serde(skip)]
     column: usize,
 }
 
-impl Report for ListEntry {
-    const KIND: &str = "species";
+impl Report for BugListEntry {
+    const KIND: &str = "bug_info";
 
-    fn describe(&self, text: &mut Text) {
-        text.row(self.column, self.name, format!("{} Seen in {}.", self.does, self.seen));
+    fn describe(&self, text: &mut TextBuilder) {
+        text.row(self.column, self.name, format!("{} Seen in {}.", self.behaviour, self.seen_in));
     }
 }
 
-fn list(bugs: &[Bug], terminal: &mut Terminal) -> Result<Exit, Failure> {
+fn list(bugs: &[Bug], terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
     let column = bugs.iter().map(|bug| bug.name().len()).max().unwrap_or(0) + 2;
     for bug in bugs {
-        let Species { name, base, layer, does, seen: (seen, address), .. } = bug.species();
+        let BugInfo { name, base, layer, description, reference: (seen_in, url), .. } = bug.info();
         let (system, layer) = (base.system().name(), layer.name());
-        terminal.report(&ListEntry { name, system, layer, does, seen, address, column })?;
+        terminal.report(&BugListEntry { name, system, layer, behaviour: description, seen_in, url, column })?;
     }
     if !terminal.json {
         let program = Program::EXPERIMENTS;
-        terminal
-            .line(&format!("\n{program} sweep every-fault --system NAME hunts one,\n{program} bugs --hunt all."))?;
+        terminal.line(&format!(
+            "\nTo search for one bug:\n  {program} sweep every-fault --system NAME\nTo measure the detection of \
+             all bugs:\n  {program} bugs --measure"
+        ))?;
     }
-    Ok(Exit::Expected)
+    Ok(CommandStatus::Expected)
 }
 
-fn bug(text: &str) -> Result<Bug, String> {
-    Bug::named(text).ok_or_else(|| unknown("bug", text, Bug::ALL.iter().map(|bug| bug.name()).collect()))
+fn parse_bug(text: &str) -> Result<Bug, String> {
+    Bug::from_name(text)
+        .ok_or_else(|| unknown_name_message("bug", text, Bug::ALL.iter().map(|bug| bug.name()).collect()))
 }

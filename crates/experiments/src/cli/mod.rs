@@ -1,33 +1,37 @@
-//! The commands that this crate adds to `schism`.
+//! The subcommands that this crate adds to `schism`.
 
 mod bugs;
-mod hunt;
-mod museum;
+mod fuzz;
 mod table;
+mod upstream;
 
 use clap::Subcommand;
-use schism_cli::{Exit, Failure, More, Terminal};
+use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
-/// Searches, and tables of many runs.
+/// Subcommands for fuzzing, bug detection and comparison tables.
 #[derive(Subcommand)]
-pub enum Experiments {
-    /// Search for schedules that fail: change those whose runs reached something new.
-    Hunt(hunt::Hunt),
-    /// Run every system of a file under every scenario of it: what the checks find, and what each costs.
-    Table(table::TableOf),
-    /// List the planted bugs, or hunt them with one nemesis, and say how many seeds each takes.
-    Bugs(bugs::Bugs),
-    /// Show bugs of published engines that nobody planted: what they do, and which lines do it.
-    Museum(museum::Museum),
+pub enum ExperimentCommand {
+    /// Search for failing fault schedules with coverage-guided fuzzing.
+    #[command(after_help = "Example:\n  cargo experiments fuzz chaos --system raft --time-limit 5m")]
+    Fuzz(fuzz::FuzzArgs),
+    /// Compare systems across the scenarios listed in a table file.
+    #[command(after_help = "Example:\n  cargo experiments table sims/tables/ladder.toml --seeds 5")]
+    Table(table::TableArgs),
+    /// List the injected bugs, or measure how many seeds are needed to detect each.
+    #[command(after_help = "Example:\n  cargo experiments bugs lease-read --measure")]
+    BugsArgs(bugs::BugsArgs),
+    /// Show reproductions of real bugs in published consensus engines.
+    #[command(after_help = "Example:\n  cargo experiments upstream list")]
+    Upstream(upstream::UpstreamArgs),
 }
 
-impl More for Experiments {
-    fn run(self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl CliExtension for ExperimentCommand {
+    fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
-            Experiments::Hunt(command) => command.run(terminal),
-            Experiments::Table(command) => command.run(terminal),
-            Experiments::Bugs(command) => command.run(terminal),
-            Experiments::Museum(command) => command.run(terminal),
+            ExperimentCommand::Fuzz(command) => command.run(terminal),
+            ExperimentCommand::Table(command) => command.run(terminal),
+            ExperimentCommand::Bugs(command) => command.run(terminal),
+            ExperimentCommand::Upstream(command) => command.run(terminal),
         }
     }
 }

@@ -1,71 +1,75 @@
-//! `schism table`: systems times scenarios.
+//! `schism table`: compares systems across scenarios.
 
-use crate::table::figures::Figures;
-use crate::table::{Plan, Table};
+use crate::table::metrics::RunMetrics;
+use crate::table::{ComparisonTable, TableSpec};
 use clap::Args;
-use schism::report::file::write_whole;
-use schism::report::json;
-use schism::rng::seeds::{SEEDS, Seeds};
-use schism::run::{Options, run};
-use schism::sweep::{Fate, Pool, sweep};
-use schism_cli::{Exit, Failure, Jobs, Terminal};
+use schism::report::atomic_file::write_atomic;
+use schism::report::json_lines;
+use schism::rng::seeds::{SEEDS_ENV_VAR, SeedRange};
+use schism::run::{RunOptions, run};
+use schism::sweep::{SeedResult, SweepConfig, sweep};
+use schism_cli::{CliError, CommandStatus, JobsArg, Terminal};
 use schism_viewer::Program;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Wall-clock time after which a run counts as hung.
-const WATCHDOG: Duration = Duration::from_secs(120);
+/// The wall-clock time after which a run counts as hung.
+const SEED_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Arguments of `schism table`.
 #[derive(Args)]
-pub struct TableOf {
-    /// The file that says which systems, which scenarios and which figures; sims/tables/ of the repository has some.
+pub struct TableArgs {
+    /// File that lists the systems, scenarios and metrics (see sims/tables/ for examples).
     file: PathBuf,
-    /// The seeds of each cell: a range such as 0..5, or a count from 0 [default: as many as the file says].
-    #[arg(long, env = SEEDS)]
-    seeds: Option<Seeds>,
+    /// Seeds to run per cell: a range such as 0..5, or a count starting at 0 [default: the count in the file].
+    #[arg(long, env = SEEDS_ENV_VAR)]
+    seeds: Option<SeedRange>,
     #[command(flatten)]
-    jobs: Jobs,
-    /// Write the table as a page of Markdown to this file.
+    jobs: JobsArg,
+    /// Also write the table to FILE as Markdown.
     #[arg(long, value_name = "FILE")]
     markdown: Option<PathBuf>,
 }
 
-impl TableOf {
-    /// Makes every run, and prints the table.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let (plan, scenarios) =
-            Plan::read(&self.file).map_err(|error| Failure::input(format!("{}: {error}", self.file.display())))?;
-        let seeds = self.seeds.unwrap_or(Seeds::first(plan.seeds.max(1)));
+impl TableArgs {
+    /// Runs every cell and prints the table.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let (plan, scenarios) = TableSpec::read(&self.file)
+            .map_err(|error| CliError::input(format!("{}: {error}", self.file.display())))?;
+        let seeds = self.seeds.unwrap_or(SeedRange::first(plan.seeds.max(1)));
         let systems: Vec<_> = plan.systems.iter().map(|row| row.name).collect();
         let names: Vec<String> = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
-        let mut table = Table::new(plan, &scenarios, seeds.count());
+        let mut table = ComparisonTable::new(plan, &scenarios, seeds.count());
         // Runs are numbered by system, scenario and seed; the seed changes fastest.
-        let (first, each, columns) = (seeds.iter().start, seeds.count(), scenarios.len());
-        let place = move |number: u64| {
-            ((number / each) as usize / columns, (number / each) as usize % columns, first + number % each)
+        let (first, seeds_per_cell, columns) = (seeds.iter().start, seeds.count(), scenarios.len());
+        let coordinates = move |number: u64| {
+            (
+                (number / seeds_per_cell) as usize / columns,
+                (number / seeds_per_cell) as usize % columns,
+                first + number % seeds_per_cell,
+            )
         };
         let rows = systems.clone();
         let job = move |number| {
-            let (row, column, seed) = place(number);
-            run(&scenarios[column], rows[row], seed, &Options::default()).map(|run| Figures::of(&run))
+            let (row, column, seed) = coordinates(number);
+            run(&scenarios[column], rows[row], seed, &RunOptions::default()).map(|run| RunMetrics::from_run(&run))
         };
-        let all = Seeds::first(each * table.cells().len() as u64);
+        let all = SeedRange::first(seeds_per_cell * table.cells().len() as u64);
         let (bar, mut first_error) = (terminal.progress(all.count(), "table"), None);
-        sweep(all, &Pool { jobs: self.jobs.count(), watchdog: WATCHDOG }, job, |number, fate| {
+        sweep(all, &SweepConfig { jobs: self.jobs.count(), seed_timeout: SEED_TIMEOUT }, job, |number, result| {
             bar.inc(1);
-            let (row, column, seed) = place(number);
-            let problem = match fate {
-                Fate::Done(Ok(figures)) => return table.add(row, column, figures),
-                Fate::Done(Err(error)) => error.to_string(),
-                Fate::Panicked(message) => message,
-                Fate::Hung => "it hung".into(),
+            let (row, column, seed) = coordinates(number);
+            let problem = match result {
+                SeedResult::Completed(Ok(figures)) => return table.add(row, column, figures),
+                SeedResult::Completed(Err(error)) => error.to_string(),
+                SeedResult::Panicked(message) => message,
+                SeedResult::Hung => "the run hung".into(),
             };
             first_error.get_or_insert(format!("{} under {}, seed {seed}: {problem}", systems[row], names[column]));
         });
         bar.finish_and_clear();
         if let Some(error) = first_error {
-            return Err(Failure::Harness(error));
+            return Err(CliError::Harness(error));
         }
         if let Some(file) = &self.markdown {
             let seeds = seeds.iter();
@@ -77,15 +81,15 @@ impl TableOf {
                 seeds.end,
                 file.display()
             );
-            write_whole(file, table.markdown(&command))?;
+            write_atomic(file, table.to_markdown(&command))?;
         }
         if terminal.json {
             for cell in table.cells() {
-                terminal.line(&json::line("cell", cell))?;
+                terminal.line(&json_lines::to_json_line("cell", cell))?;
             }
         } else {
-            terminal.print(&table.text(terminal.style))?;
+            terminal.print(&table.to_text(terminal.style))?;
         }
-        Ok(if table.is_as_expected() { Exit::Expected } else { Exit::Violation })
+        Ok(if table.is_as_expected() { CommandStatus::Expected } else { CommandStatus::Violation })
     }
 }

@@ -1,66 +1,74 @@
-//! The replicated store on other engines, and systems with planted bugs.
+//! The replicated key-value store on additional engines, and systems with injected bugs.
 //!
-//! * [`planted`]: switchable bugs, each of which makes a system of its own.
-//! * `engines` (feature `engines`): the store on other people's engines.
-//! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha of openraft 0.10.
-//! * `rules`: what a node does beside its engine. `transplants`: some of the bugs, in the store on other engines.
+//! * [`injected`]: injected bugs, each exposed as a separate system.
+//! * `engines` (feature `engines`): the store on raft-rs and OmniPaxos.
+//! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha release of openraft 0.10.
+//! * `hooks`: the engine-independent node behaviour that injected bugs override.
+//! * `ported_bugs`: a subset of the injected bugs on the additional engines.
 
 #[cfg(feature = "engines")]
 mod engines;
-pub mod planted;
+pub(crate) mod hooks;
+pub mod injected;
+mod ported_bugs;
 #[cfg(feature = "openraft-0-10")]
 mod raft_0_10;
-pub(crate) mod rules;
-mod transplants;
 
 use schism::run::System;
-use schism::run::system::{Made, Record};
+use schism::run::system::{SystemDescriptor, SystemInstance};
 use schism::scenario::Scenario;
 use schism::systems::Deployment;
 
-/// Each line: the constant with its documentation, the feature that it needs, the name, and what makes a cluster of it.
+/// Defines systems. Each entry gives the constant, the required feature, the name, the cluster constructor, and the
+/// system whose expectations apply.
 macro_rules! systems {
     ($($(#[$what:meta])* $system:ident if $feature:tt = $name:literal, $make:expr, as $promises:literal;)*) => {
-        $($(#[$what])* #[cfg(feature = $feature)] pub const $system: System = System::new(&Record {
+        $($(#[$what])* #[cfg(feature = $feature)] pub const $system: System = System::new(&SystemDescriptor {
             name: $name,
-            make: &|_, deployment| $make(deployment).into(),
-            promises_as: Some($promises),
+            factory: &|_, deployment| $make(deployment).into(),
+            expectations_from: Some($promises),
             program: None,
         });)*
 
-        /// The store on each of the other engines.
+        /// The store on each additional engine in this build.
         pub(crate) const ENGINES: &[System] = &[$(#[cfg(feature = $feature)] $system),*];
     };
 }
 
 systems! {
-    /// The replicated store on tikv's raft.
+    /// The replicated store on TiKV's raft-rs.
     RAFT_RS if "engines" = "raft-rs", engines::raft_rs::RaftRsCluster::new, as "raft";
-    /// The same, but a process draws its election time-out once, as openraft 0.9 does.
+    /// The store on raft-rs with an election timeout chosen once per process, as in openraft 0.9.
     RAFT_RS_DRAWN_ONCE if "engines" =
-        "raft-rs-drawn-once", engines::raft_rs::RaftRsCluster::drawn_once, as "raft-rs-drawn-once";
-    /// The replicated store on an alpha of openraft 0.10.
+        "raft-rs-drawn-once", engines::raft_rs::RaftRsCluster::with_fixed_election_timeout, as "raft-rs-drawn-once";
+    /// The replicated store on an alpha release of openraft 0.10.
     RAFT_0_10 if "openraft-0-10" = "raft-0.10", raft_0_10::Raft010Cluster::new, as "raft";
-    /// The same, but a leader that restarts goes on leading in its term, as this alpha has it by default.
+    /// The store on openraft 0.10 with its default behaviour: a restarted leader resumes leading in the same term.
     RAFT_0_10_RESTORED if "openraft-0-10" =
-        "raft-0.10-restored", raft_0_10::Raft010Cluster::restored, as "raft-0.10-restored";
-    /// The replicated store on omnipaxos.
+        "raft-0.10-restored", raft_0_10::Raft010Cluster::with_leader_restore, as "raft-0.10-restored";
+    /// The replicated store on OmniPaxos.
     OMNIPAXOS if "engines" = "omnipaxos", engines::omnipaxos::OmniPaxosCluster::new, as "raft";
 }
 
-/// A system with a planted bug, which makes the promises of the one without it. Called once for each.
-fn bugged(
+/// Creates a system with an injected bug that inherits the expectations of its base system. Leaks the descriptor, so
+/// call it once per system.
+fn system_with_bug(
     name: &'static str,
-    promises_as: &'static str,
-    make: impl Fn(&Scenario, &Deployment) -> Made + Sync + 'static,
+    expectations_from: &'static str,
+    make: impl Fn(&Scenario, &Deployment) -> SystemInstance + Sync + 'static,
 ) -> System {
-    let record = Record { name, make: Box::leak(Box::new(make)), promises_as: Some(promises_as), program: None };
-    System::new(Box::leak(Box::new(record)))
+    let descriptor = SystemDescriptor {
+        name,
+        factory: Box::leak(Box::new(make)),
+        expectations_from: Some(expectations_from),
+        program: None,
+    };
+    System::new(Box::leak(Box::new(descriptor)))
 }
 
-/// Makes all of these known by their names.
-pub fn register() {
+/// Registers every system of this crate so that it can be selected by name.
+pub fn register_systems() {
     System::register(ENGINES.iter().copied());
-    System::register(planted::systems());
-    System::register(transplants::SYSTEMS.iter().copied());
+    System::register(injected::systems());
+    System::register(ported_bugs::SYSTEMS.iter().copied());
 }

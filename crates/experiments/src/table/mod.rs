@@ -1,80 +1,79 @@
-//! Systems times scenarios: a file says which, and a table says what the runs of each pair show.
+//! Comparison tables: every system listed in a file is run under every listed scenario.
 //!
-//! * [`figures`]: what is read off a run, and a cell of many.
-//! * `text`: the table for a terminal, and as a page of Markdown.
+//! * [`metrics`]: extracts metrics from runs and aggregates them into cells.
+//! * `text`: formats a table for the terminal and as Markdown.
 
-pub(crate) mod figures;
+pub(crate) mod metrics;
 mod text;
 
-use figures::{Cell, Figure, Figures};
+use metrics::{Metric, RunMetrics, TableCell};
 use schism::run::System;
 use schism::scenario::{self, Scenario, ScenarioError};
 use serde::Deserialize;
 use std::path::Path;
 
-/// A table as its file has it (`sims/tables/`).
+/// The definition of a table, as read from a file in `sims/tables/`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Plan {
+pub(crate) struct TableSpec {
     /// The heading.
     pub title: String,
-    /// What a reader should know.
+    /// An introduction printed above the table.
     pub text: String,
-    /// How many seeds each cell has, unless the command says otherwise.
+    /// The default number of seeds per cell.
     pub seeds: u64,
-    /// A table for each of these.
-    pub figures: Vec<Figure>,
-    /// The systems.
-    pub systems: Vec<Row>,
-    /// The scenarios.
-    pub scenarios: Vec<Column>,
+    /// The metrics to show, each in its own table.
+    pub metrics: Vec<Metric>,
+    /// The systems to compare.
+    pub systems: Vec<SystemRow>,
+    /// The scenarios to run.
+    pub scenarios: Vec<ScenarioColumn>,
 }
 
-/// A system of a table.
+/// A system listed in a table file.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Row {
-    /// The system.
+pub(crate) struct SystemRow {
     pub name: System,
-    /// What to know about it.
+    /// A note on the system for the reader.
     pub note: Option<String>,
 }
 
-/// A scenario of a table.
+/// A scenario listed in a table file.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Column {
-    /// The name of a scenario, or the path of a file, from the table's folder.
+pub(crate) struct ScenarioColumn {
+    /// A scenario name, or a path relative to the table file.
     pub name: String,
-    /// What to know about it.
+    /// A note on the scenario for the reader.
     pub note: Option<String>,
-    /// Only faults of this kind, and none of single messages.
+    /// Restricts the nemesis to this fault kind and disables random message faults.
     pub only: Option<String>,
-    /// Run compare-and-sets as plain writes, so that the column shows one thing: a store without compare-and-set fails everywhere
-    /// for the same reason.
+    /// Replaces compare-and-set operations with plain writes. Otherwise, a store without compare-and-set fails every
+    /// column for the same reason.
     #[serde(default)]
     pub plain_writes: bool,
 }
 
-/// Why a table's file cannot be used.
+/// An error in a table file.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum PlanError {
+pub(crate) enum TableSpecError {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Syntax(#[from] toml::de::Error),
-    #[error("{}", .0.plain())]
+    #[error("{}", .0.to_plain_text())]
     Scenario(#[from] ScenarioError),
-    #[error("a table needs `systems`, `scenarios` and `figures`")]
+    #[error("`systems`, `scenarios` and `metrics` must not be empty")]
     Empty,
-    #[error("{0} draws no faults, so `only` chooses none")]
+    #[error("cannot use `only` with {0}: the scenario has no nemesis")]
     NoNemesis(String),
 }
 
-impl Column {
-    /// What is run.
-    fn scenario(&self, folder: &Path) -> Result<Scenario, PlanError> {
-        let file = folder.join(&self.name);
+impl ScenarioColumn {
+    /// Loads the scenario and applies this column's options.
+    fn load_scenario(&self, dir: &Path) -> Result<Scenario, TableSpecError> {
+        let file = dir.join(&self.name);
         let name = if file.is_file() { file.display().to_string() } else { self.name.clone() };
         let mut scenario = scenario::load(&name)?.prefer_fast();
         if self.plain_writes {
@@ -82,71 +81,73 @@ impl Column {
             workload.put += std::mem::take(&mut workload.cas);
         }
         if let Some(kind) = &self.only {
-            let nemesis = scenario.nemesis.as_mut().ok_or(PlanError::NoNemesis(name))?;
+            let nemesis = scenario.nemesis.as_mut().ok_or(TableSpecError::NoNemesis(name))?;
             nemesis.kinds = vec![kind.clone()];
             scenario.messages = Default::default();
-            scenario.situations.clear();
+            scenario.coverage.clear();
             scenario.name = format!("{}-{}", scenario.name, kind.replace('_', "-"));
         }
-        scenario.check()?;
+        scenario.validate()?;
         Ok(scenario)
     }
 
-    /// What the table calls it.
+    /// Returns the label shown in the table.
     fn title(&self) -> &str {
         let name = self.only.as_deref().unwrap_or(&self.name);
         name.strip_suffix(".toml").unwrap_or(name)
     }
 }
 
-impl Plan {
-    /// Reads a table's file, and the scenarios that it names.
+impl TableSpec {
+    /// Reads a table file and loads the scenarios that it lists.
     ///
     /// # Errors
-    /// If the file does not describe a table, or names what does not exist.
-    pub(crate) fn read(file: &Path) -> Result<(Plan, Vec<Scenario>), PlanError> {
-        let plan: Plan = toml::from_str(&std::fs::read_to_string(file)?)?;
-        if plan.systems.is_empty() || plan.scenarios.is_empty() || plan.figures.is_empty() {
-            return Err(PlanError::Empty);
+    /// Returns an error if the file cannot be read, is invalid, or names an unknown system or scenario.
+    pub(crate) fn read(file: &Path) -> Result<(TableSpec, Vec<Scenario>), TableSpecError> {
+        let spec: TableSpec = toml::from_str(&std::fs::read_to_string(file)?)?;
+        if spec.systems.is_empty() || spec.scenarios.is_empty() || spec.metrics.is_empty() {
+            return Err(TableSpecError::Empty);
         }
-        let folder = file.parent().unwrap_or(Path::new(""));
-        let scenarios = plan.scenarios.iter().map(|column| column.scenario(folder)).collect::<Result<_, _>>()?;
-        Ok((plan, scenarios))
+        let dir = file.parent().unwrap_or(Path::new(""));
+        let scenarios = spec.scenarios.iter().map(|column| column.load_scenario(dir)).collect::<Result<_, _>>()?;
+        Ok((spec, scenarios))
     }
 }
 
-/// A table that is being filled.
-pub(crate) struct Table {
-    plan: Plan,
+/// A comparison table that accumulates run results.
+pub(crate) struct ComparisonTable {
+    spec: TableSpec,
     seeds: u64,
-    /// By system, then by scenario.
-    cells: Vec<Cell>,
+    /// The cells, ordered by system and then by scenario.
+    cells: Vec<TableCell>,
 }
 
-impl Table {
-    /// An empty table, each cell with so many seeds.
-    pub(crate) fn new(plan: Plan, scenarios: &[Scenario], seeds: u64) -> Table {
-        let cell = |system: System, scenario: &Scenario, column: &Column| Cell::new(system, scenario, column.title());
-        let row = |row: &Row| {
-            let columns = scenarios.iter().zip(&plan.scenarios);
-            columns.map(|(scenario, column)| cell(row.name, scenario, column)).collect::<Vec<Cell>>()
+impl ComparisonTable {
+    /// Creates an empty table that expects `seeds` runs per cell.
+    pub(crate) fn new(spec: TableSpec, scenarios: &[Scenario], seeds: u64) -> ComparisonTable {
+        let cell = |system: System, scenario: &Scenario, column: &ScenarioColumn| {
+            TableCell::new(system, scenario, column.title())
         };
-        let cells = plan.systems.iter().flat_map(row).collect();
-        Table { plan, seeds, cells }
+        let row = |row: &SystemRow| {
+            let columns = scenarios.iter().zip(&spec.scenarios);
+            columns.map(|(scenario, column)| cell(row.name, scenario, column)).collect::<Vec<TableCell>>()
+        };
+        let cells = spec.systems.iter().flat_map(row).collect();
+        ComparisonTable { spec, seeds, cells }
     }
 
-    /// Adds a run of the system and the scenario with these numbers.
-    pub(crate) fn add(&mut self, system: usize, scenario: usize, figures: Figures) {
-        self.cells[system * self.plan.scenarios.len() + scenario].add(figures);
+    /// Adds a run to the cell at the given system and scenario indices.
+    pub(crate) fn add(&mut self, system: usize, scenario: usize, metrics: RunMetrics) {
+        self.cells[system * self.spec.scenarios.len() + scenario].add(metrics);
     }
 
-    /// All cells, by system, then by scenario.
-    pub(crate) fn cells(&self) -> &[Cell] {
+    /// Returns all cells, ordered by system and then by scenario.
+    pub(crate) fn cells(&self) -> &[TableCell] {
         &self.cells
     }
 
-    /// Whether every system is as safe as its scenario expects.
+    /// Returns `true` if every system is as safe as its scenarios expect.
     pub(crate) fn is_as_expected(&self) -> bool {
-        self.cells.iter().all(Cell::is_as_expected)
+        self.cells.iter().all(TableCell::is_as_expected)
     }
 }

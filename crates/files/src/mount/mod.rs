@@ -1,29 +1,33 @@
-//! A [`Files`] as a folder that every program can use: mounted by FUSE, without its library and without root.
+//! Mounts a [`FileSystem`] as a directory that any program can use, through FUSE but without libfuse or root
+//! privileges.
 //!
-//! The kernel keeps pages that were read, and sends every `write(2)` at once. What a program writes into memory that it shares
-//! with a file comes with `msync(2)`. Locks are the kernel's own affair. After a power loss there is another mount, so that the
-//! kernel remembers nothing either.
+//! The kernel caches pages that were read and forwards every `write(2)` immediately. Writes to a shared memory mapping
+//! arrive on `msync(2)`. File locks are handled by the kernel. The disk is remounted after a power loss, which also
+//! clears the kernel's caches.
 //!
-//! It takes a mount namespace in which this process is root, such as `unshare --user --map-root-user --mount` makes. When the last
-//! process in it ends, the kernel unmounts what is left.
+//! Mounting requires a mount namespace in which this process is root, such as one created by
+//! `unshare --user --map-root-user --mount`. The kernel unmounts any remaining disks when the last process in the
+//! namespace exits.
 //!
-//! A disk has a [`User`]: processes, or a simulation on a thread of this one. What the latter's thread does happens in its order: it
-//! waits in each system call for the thread that serves the disk. The kernel itself writes memory that is shared with a file when it
-//! likes, after half a minute of the machine's time, if nobody syncs it before.
+//! A disk's [`DiskClient`] is either OS processes or a simulation on one thread of this process. A simulation's
+//! operations are applied in order, because its thread blocks in each system call until the serving thread responds.
+//! The exception is unsynced writes to shared mappings, which the kernel writes back on its own after about 30 seconds
+//! of real time.
 
 mod processes;
+mod protocol;
 mod server;
 mod simulation;
-mod wire;
 
-use crate::files::Files;
-use crate::power::Lost;
+use crate::durability::LostChanges;
+use crate::file_system::FileSystem;
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use protocol::FuseReply;
 use rustix::fs::{statfs, syncfs};
 use rustix::thread::gettid;
-use schism_disk::promise::Promise;
-use server::MOST_BYTES;
+use schism_disk::crash_model::CrashModel;
+use server::MAX_WRITE_BYTES;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -32,137 +36,143 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use wire::Answer;
 
-/// The device on which the kernel asks.
+/// The device from which FUSE requests are read.
 const DEVICE: &str = "/dev/fuse";
 
-/// Who uses a disk.
+/// The kind of client that uses a mounted disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum User {
-    /// Processes of the operating system. The time is the machine's, a slow sync takes its time, and a disk without power answers
-    /// nobody.
+pub enum DiskClient {
+    /// OS processes. The disk uses the real clock, slow syncs take real time, and requests block while the power is
+    /// off.
     Processes,
-    /// A simulation on the thread with this number. It sets the time ([`Files::at`]), during which nothing takes any, and a disk
-    /// without power answers with errors: its user's destructors have yet to run.
+    /// A simulation on the thread with this ID. The simulation sets the time with [`FileSystem::set_time`], and
+    /// operations take no time. While the power is off, requests fail instead of blocking, because the simulated host's
+    /// destructors still have to run.
     Thread(u32),
 }
 
-impl User {
-    /// A simulation on the thread that asks.
-    pub fn this_thread() -> User {
-        User::Thread(gettid().as_raw_nonzero().get() as u32)
+impl DiskClient {
+    /// Returns the client for a simulation on the calling thread.
+    pub fn current_thread() -> DiskClient {
+        DiskClient::Thread(gettid().as_raw_nonzero().get() as u32)
     }
 }
 
-/// A disk, mounted as long as it has power.
-pub struct Disk {
-    folder: PathBuf,
+/// A simulated disk that is mounted through FUSE while it has power.
+pub struct MountedDisk {
+    mount_point: PathBuf,
     shared: Arc<Shared>,
-    serving: Vec<JoinHandle<()>>,
+    threads: Vec<JoinHandle<()>>,
 }
 
-/// What a disk shares with the threads that serve it.
+/// The state shared between a disk and its serving threads.
 struct Shared {
-    files: Mutex<Files>,
-    user: User,
-    /// Whether threads beside the simulation's wait for their turn.
-    is_awaited: AtomicBool,
-    /// The names of all that ever did.
-    others: Mutex<BTreeSet<String>>,
+    files: Mutex<FileSystem>,
+    client: DiskClient,
+    /// Whether threads other than the simulation's have pending requests.
+    has_waiters: AtomicBool,
+    /// The names of all other threads that have used the disk.
+    other_threads: Mutex<BTreeSet<String>>,
 }
 
-impl Disk {
-    /// An empty disk with room for so many bytes, mounted on a folder.
+impl MountedDisk {
+    /// Creates an empty disk with a capacity of `bytes` and mounts it at `mount_point`.
     ///
     /// # Errors
-    /// When the device cannot be opened, or this process may not mount.
-    pub fn new(folder: &Path, promise: Promise, bytes: u64, user: User) -> io::Result<Disk> {
-        let files = Mutex::new(Files::new(promise, bytes));
-        let shared = Arc::new(Shared { files, user, is_awaited: AtomicBool::default(), others: Mutex::default() });
-        let mut disk = Disk { folder: folder.to_owned(), shared, serving: Vec::new() };
+    /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
+    pub fn new(mount_point: &Path, crash_model: CrashModel, bytes: u64, client: DiskClient) -> io::Result<MountedDisk> {
+        let files = Mutex::new(FileSystem::new(crash_model, bytes));
+        let shared =
+            Arc::new(Shared { files, client, has_waiters: AtomicBool::default(), other_threads: Mutex::default() });
+        let mut disk = MountedDisk { mount_point: mount_point.to_owned(), shared, threads: Vec::new() };
         disk.power_on()?;
         Ok(disk)
     }
 
-    /// Its files: to set faults, or to make all of them durable.
-    pub fn files(&self) -> MutexGuard<'_, Files> {
+    /// Locks and returns the file system, for example to set faults or to sync everything.
+    pub fn files(&self) -> MutexGuard<'_, FileSystem> {
         lock(&self.shared.files)
     }
 
-    /// The names of threads that used a disk whose user is another one.
+    /// Returns the names of the threads, other than the simulation's, that have used the disk.
     pub fn other_threads(&self) -> Vec<String> {
-        lock(&self.shared.others).iter().cloned().collect()
+        lock(&self.shared.other_threads).iter().cloned().collect()
     }
 
-    /// Mounts it, if it is not.
+    /// Mounts the disk if it is not mounted.
     ///
     /// # Errors
-    /// As [`Disk::new`].
+    /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
     pub fn power_on(&mut self) -> io::Result<()> {
-        if !self.serving.is_empty() {
+        if !self.threads.is_empty() {
             return Ok(());
         }
-        self.serving = match self.shared.user {
-            User::Processes => processes::serve(&self.shared, mounted(&self.folder)?),
-            User::Thread(user) => vec![simulation::serve(&self.shared, &self.folder, user)?],
+        self.threads = match self.shared.client {
+            DiskClient::Processes => processes::serve(&self.shared, mount_fuse(&self.mount_point)?),
+            DiskClient::Thread(user) => vec![simulation::serve(&self.shared, &self.mount_point, user)?],
         };
         Ok(())
     }
 
-    /// Lets other threads of a simulation's process than its own have their turn, if they have something to do. `look`: whether
-    /// they may be at work and have not asked for anything yet.
-    pub fn settle(&self, look: bool) {
-        if look && !simulation::all_sleep(true) || self.shared.is_awaited.load(Ordering::Relaxed) {
-            // There is nothing to do if it is not mounted.
-            let _ = statfs(&self.folder);
+    /// Serves the pending requests of threads other than the simulation's.
+    ///
+    /// If `wait_for_running` is set, also waits for threads that are still running and may not have issued a request
+    /// yet.
+    pub fn settle(&self, wait_for_running: bool) {
+        if wait_for_running && !simulation::all_threads_asleep(true) || self.shared.has_waiters.load(Ordering::Relaxed)
+        {
+            // An unmounted disk has nothing to settle.
+            let _ = statfs(&self.mount_point);
         }
     }
 
-    /// What programs wrote into memory that they share with its files reaches them. They need not live any more.
+    /// Flushes writes to shared memory mappings into the files, even if the writing processes have exited.
     pub fn flush(&self) {
-        // The kernel asks in order: once it has an answer, it has written all.
-        let _ =
-            File::open(&self.folder).and_then(|folder| Ok(syncfs(&folder)?)).and_then(|()| Ok(statfs(&self.folder)?));
+        // The kernel sends requests in order, so all writes have been sent once `statfs` returns.
+        let _ = File::open(&self.mount_point)
+            .and_then(|dir| Ok(syncfs(&dir)?))
+            .and_then(|()| Ok(statfs(&self.mount_point)?));
     }
 
-    /// The power goes: the disk is unmounted, and keeps what was durable. Whoever uses it still must be dead, or gets errors.
-    /// `seed`: see [`Files::lose_power`].
-    pub fn power_off(&mut self, seed: u64) -> Lost {
+    /// Simulates a power loss: unmounts the disk and discards everything that was not durable.
+    ///
+    /// Any process that still uses the disk gets errors. See [`FileSystem::lose_power`] for `seed`.
+    pub fn power_off(&mut self, seed: u64) -> LostChanges {
         self.unmount();
         let mut files = self.files();
         if !files.is_off() {
-            files.at(processes::now_ns());
+            files.set_time(processes::now_ns());
         }
         files.lose_power(seed)
     }
 
-    /// Unmounts it, whoever uses it; what was written stays. [`Disk::power_on`] mounts it again.
+    /// Unmounts the disk, even if it is in use, and keeps all written data. [`MountedDisk::power_on`] mounts it again.
     pub fn unmount(&mut self) {
-        if !self.serving.is_empty() {
-            // It fails only if somebody else has unmounted it.
-            let _ = umount2(&self.folder, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH);
-            // A thread that panicked has said so.
-            self.serving.drain(..).for_each(|thread| drop(thread.join()));
+        if !self.threads.is_empty() {
+            // This fails only if the disk was already unmounted.
+            let _ = umount2(&self.mount_point, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH);
+            // A thread that panicked has already printed its message.
+            self.threads.drain(..).for_each(|thread| drop(thread.join()));
         }
     }
 }
 
-impl Drop for Disk {
+impl Drop for MountedDisk {
     fn drop(&mut self) {
         self.unmount();
     }
 }
 
-/// Mounts a file system on a folder, and returns the device on which the kernel asks.
-fn mounted(folder: &Path) -> io::Result<File> {
-    let said = |what: &str, error: io::Error| io::Error::new(error.kind(), format!("{what}: {error}"));
-    let device = File::options().read(true).write(true).open(DEVICE).map_err(|error| said(DEVICE, error))?;
+/// Mounts a FUSE file system at `dir` and returns the device from which to read requests.
+fn mount_fuse(dir: &Path) -> io::Result<File> {
+    let with_context = |context: &str, error: io::Error| io::Error::new(error.kind(), format!("{context}: {error}"));
+    let device = File::options().read(true).write(true).open(DEVICE).map_err(|error| with_context(DEVICE, error))?;
     let options =
         format!("fd={},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other", device.as_raw_fd());
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOATIME;
-    mount(Some("schism"), folder, Some("fuse.schism"), flags, Some(options.as_str()))
-        .map_err(|error| said("a file system cannot be mounted", error.into()))?;
+    mount(Some("schism"), dir, Some("fuse.schism"), flags, Some(options.as_str()))
+        .map_err(|error| with_context("cannot mount a file system", error.into()))?;
     Ok(device)
 }
 
@@ -170,12 +180,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waits for a request, and returns its length; `None`: the disk was unmounted.
-fn next(mut device: &File, bytes: &mut [u8]) -> Option<usize> {
+/// Waits for a request and returns its length, or `None` if the disk was unmounted.
+fn read_request(mut device: &File, bytes: &mut [u8]) -> Option<usize> {
     loop {
         match device.read(bytes) {
             Ok(length) => return Some(length),
-            // Whoever asked is gone, or a signal came.
+            // The request was interrupted, or a signal arrived.
             Err(error)
                 if matches!(Errno::from_raw(error.raw_os_error().unwrap_or(0)), Errno::ENOENT | Errno::EINTR) => {}
             Err(_) => return None,
@@ -183,12 +193,12 @@ fn next(mut device: &File, bytes: &mut [u8]) -> Option<usize> {
     }
 }
 
-/// Room for the longest request, in pages that are there.
-fn room() -> Vec<u8> {
-    vec![1; MOST_BYTES as usize + 4096]
+/// Allocates a buffer for the largest request. It is non-zero so that its pages are already resident.
+fn request_buffer() -> Vec<u8> {
+    vec![1; MAX_WRITE_BYTES as usize + 4096]
 }
 
-fn reply(mut device: &File, answer: &mut Answer, unique: u64, done: Result<(), Errno>) {
-    // It fails when whoever asked is gone.
-    let _ = device.write(answer.end(unique, done.map_or_else(|error| error as i32, |()| 0)));
+fn reply(mut device: &File, reply_buffer: &mut FuseReply, unique: u64, result: Result<(), Errno>) {
+    // This fails if the request was interrupted.
+    let _ = device.write(reply_buffer.finish(unique, result.map_or_else(|error| error as i32, |()| 0)));
 }

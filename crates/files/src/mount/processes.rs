@@ -1,8 +1,8 @@
-//! Serves processes of the operating system: by the machine's clock, and syncs take their time.
+//! Serves OS processes, using the real clock and real sync delays.
 
-use super::server::{Server, Then};
-use super::wire::{Answer, Request};
-use super::{Shared, lock, next, reply, room};
+use super::protocol::{FuseReply, FuseRequest};
+use super::server::{Disposition, FuseServer};
+use super::{Shared, lock, read_request, reply, request_buffer};
 use rustix::time::{ClockId, clock_gettime};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,11 +11,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
-/// A sync that takes its time.
-struct Syncing {
-    until: Instant,
+/// A sync that completes after a delay.
+struct PendingSync {
+    deadline: Instant,
     unique: u64,
-    then: Then,
+    disposition: Disposition,
 }
 
 pub(crate) fn now_ns() -> u64 {
@@ -23,64 +23,71 @@ pub(crate) fn now_ns() -> u64 {
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
-/// Starts the threads that answer until the disk is unmounted.
+/// Starts the threads that serve requests until the disk is unmounted.
 pub(crate) fn serve(shared: &Arc<Shared>, device: File) -> Vec<JoinHandle<()>> {
-    let (device, (later, syncs)) = (Arc::new(device), channel());
-    let (one, other) = ((shared.clone(), device.clone()), shared.clone());
-    vec![spawn(move || answer(&one.0, &one.1, &later)), spawn(move || finish(&other, &device, &syncs))]
+    let (device, (sync_sender, syncs)) = (Arc::new(device), channel());
+    let (request_state, sync_state) = ((shared.clone(), device.clone()), shared.clone());
+    vec![
+        spawn(move || serve_requests(&request_state.0, &request_state.1, &sync_sender)),
+        spawn(move || complete_syncs(&sync_state, &device, &syncs)),
+    ]
 }
 
-fn answer(shared: &Shared, device: &File, later: &Sender<Syncing>) {
-    let (mut server, mut answer, mut bytes) = (Server::default(), Answer(Vec::new()), room());
-    while let Some(length) = next(device, &mut bytes) {
-        let mut request = Request::new(&bytes[..length]);
-        answer.begin();
+fn serve_requests(shared: &Shared, device: &File, sync_sender: &Sender<PendingSync>) {
+    let (mut server, mut reply_buffer, mut bytes) = (FuseServer::default(), FuseReply(Vec::new()), request_buffer());
+    while let Some(length) = read_request(device, &mut bytes) {
+        let mut request = FuseRequest::new(&bytes[..length]);
+        reply_buffer.reset();
         let mut files = lock(&shared.files);
-        files.at(now_ns());
-        let mut served = server.serve(&mut files, &mut request, &mut answer);
-        let takes = files.sync_takes();
-        if let Ok(then @ Then::Sync { id, data_only }) = served {
-            if !takes.is_zero() {
-                // If nobody finishes it any more, the disk is being unmounted.
-                let _ = later.send(Syncing { until: Instant::now() + takes, unique: request.unique, then });
+        files.set_time(now_ns());
+        let mut served = server.serve(&mut files, &mut request, &mut reply_buffer);
+        let delay = files.sync_latency();
+        if let Ok(disposition @ Disposition::Sync { id, data_only }) = served {
+            if !delay.is_zero() {
+                // Sending fails only while the disk is being unmounted.
+                let _ = sync_sender.send(PendingSync {
+                    deadline: Instant::now() + delay,
+                    unique: request.unique,
+                    disposition,
+                });
                 continue;
             }
-            served = files.sync(id, data_only).map(|()| Then::Answer);
+            served = files.sync(id, data_only).map(|()| Disposition::Reply);
         }
-        // A disk without power says nothing.
-        if files.is_off() || served == Ok(Then::Nothing) {
+        // A disk without power does not respond.
+        if files.is_off() || served == Ok(Disposition::NoReply) {
             continue;
         }
         drop(files);
-        reply(device, &mut answer, request.unique, served.map(drop));
+        reply(device, &mut reply_buffer, request.unique, served.map(drop));
     }
 }
 
-/// Makes each sync when its time has come.
-fn finish(shared: &Shared, device: &File, syncs: &Receiver<Syncing>) {
+/// Completes each pending sync at its deadline.
+fn complete_syncs(shared: &Shared, device: &File, syncs: &Receiver<PendingSync>) {
     let mut waiting = BTreeMap::new();
-    let mut answer = Answer(Vec::new());
+    let mut reply_buffer = FuseReply(Vec::new());
     loop {
         let wait = waiting
             .keys()
             .next()
-            .map_or(Duration::MAX, |(until, _): &(Instant, u64)| until.duration_since(Instant::now()));
+            .map_or(Duration::MAX, |(deadline, _): &(Instant, u64)| deadline.duration_since(Instant::now()));
         match syncs.recv_timeout(wait) {
-            Ok(Syncing { until, unique, then }) => drop(waiting.insert((until, unique), then)),
+            Ok(PendingSync { deadline, unique, disposition }) => drop(waiting.insert((deadline, unique), disposition)),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
         let now = Instant::now();
         while let Some(due) = waiting.first_entry().filter(|first| first.key().0 <= now) {
-            let ((_, unique), then) = due.remove_entry();
-            let Then::Sync { id, data_only } = then else { continue };
+            let ((_, unique), disposition) = due.remove_entry();
+            let Disposition::Sync { id, data_only } = disposition else { continue };
             let mut files = lock(&shared.files);
-            files.at(now_ns());
-            let done = files.sync(id, data_only);
+            files.set_time(now_ns());
+            let result = files.sync(id, data_only);
             if !files.is_off() {
                 drop(files);
-                answer.begin();
-                reply(device, &mut answer, unique, done);
+                reply_buffer.reset();
+                reply(device, &mut reply_buffer, unique, result);
             }
         }
     }

@@ -1,101 +1,106 @@
-//! Answers the kernel's requests from a [`Files`].
+//! Handles FUSE requests on a [`FileSystem`].
 
-use super::wire::{Answer, Operation, Request};
-use crate::files::{Files, Id, MOST_NAME, Meta, Name};
+use super::protocol::{FuseReply, FuseRequest, Operation};
+use crate::file_system::{FileAttributes, FileName, FileSystem, InodeId, MAX_NAME_LEN};
 use nix::errno::Errno;
 use nix::libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, S_IFDIR, S_IFREG};
-use schism_disk::content::PAGE;
+use schism_disk::content::PAGE_SIZE;
 use std::collections::BTreeMap;
 
-/// The most bytes of one write.
-pub(crate) const MOST_BYTES: u32 = 1 << 20;
-/// Reads at once, writes of more than a page, lookups at once, `max_pages`.
-const WANTED: u32 = 1 | 1 << 5 | 1 << 18 | 1 << 22;
-/// Pages stay in the kernel's cache after a file is closed, and nothing is asked then.
-const OPEN: u32 = 1 << 1 | 1 << 5;
+/// The maximum size of one write, in bytes.
+pub(crate) const MAX_WRITE_BYTES: u32 = 1 << 20;
+/// `FUSE_ASYNC_READ | FUSE_BIG_WRITES | FUSE_PARALLEL_DIROPS | FUSE_MAX_PAGES`.
+const INIT_FLAGS: u32 = 1 | 1 << 5 | 1 << 18 | 1 << 22;
+/// `FOPEN_KEEP_CACHE | FOPEN_NOFLUSH`: keep cached pages after a file is closed, and send no flush on close.
+const OPEN_FLAGS: u32 = 1 << 1 | 1 << 5;
 
-/// What becomes of a request.
+/// The action to take after handling a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Then {
-    /// It is answered.
-    Answer,
-    /// It wants no answer.
-    Nothing,
-    /// It is a sync, which takes its time; `data_only` as in [`Files::sync`].
-    Sync { id: Id, data_only: bool },
+pub(crate) enum Disposition {
+    /// Send the reply.
+    Reply,
+    /// The request takes no reply.
+    NoReply,
+    /// Perform a sync, which may be delayed. See [`FileSystem::sync`] for `data_only`.
+    Sync { id: InodeId, data_only: bool },
 }
 
-/// What the kernel has opened.
+/// The FUSE request handler and its open directory handles.
 #[derive(Default)]
-pub(crate) struct Server {
-    /// Folders that are being listed, with what was in them.
-    lists: BTreeMap<u64, Vec<(Name, Id, u32)>>,
-    opened: u64,
+pub(crate) struct FuseServer {
+    /// A snapshot of each directory that is being listed, by handle.
+    listings: BTreeMap<u64, Vec<(FileName, InodeId, u32)>>,
+    last_handle: u64,
 }
 
-impl Server {
-    /// Does what a request asks for, and writes the body of the answer.
+impl FuseServer {
+    /// Handles a request and writes the body of the reply.
     ///
     /// # Errors
-    /// Those of the system call.
+    /// Returns the `errno` of the failed operation.
     pub(crate) fn serve(
         &mut self,
-        files: &mut Files,
-        request: &mut Request,
-        answer: &mut Answer,
-    ) -> Result<Then, Errno> {
+        files: &mut FileSystem,
+        request: &mut FuseRequest,
+        reply_buffer: &mut FuseReply,
+    ) -> Result<Disposition, Errno> {
         let id = request.id;
         match request.operation {
-            Operation::Init => init(request, answer),
+            Operation::Init => init(request, reply_buffer),
             Operation::Forget => {
                 files.release(id, request.u64());
-                return Ok(Then::Nothing);
+                return Ok(Disposition::NoReply);
             }
             Operation::BatchForget => {
                 let count = request.u64() as u32;
                 (0..count).for_each(|_| files.release(request.u64(), request.u64()));
-                return Ok(Then::Nothing);
+                return Ok(Disposition::NoReply);
             }
             Operation::FSync | Operation::FSyncDir => {
                 let (_, flags) = (request.u64(), request.u32());
-                return Ok(Then::Sync { id, data_only: flags & 1 != 0 });
+                return Ok(Disposition::Sync { id, data_only: flags & 1 != 0 });
             }
-            Operation::GetAttr => answer.stat(&files.stat(id)?),
-            Operation::SetAttr => set(files, request, answer)?,
-            Operation::ReadLink => answer.0.extend(files.read_link(id)?),
-            Operation::Open => answer.u64s(&[0, OPEN.into()]),
+            Operation::GetAttr => reply_buffer.stat(&files.stat(id)?),
+            Operation::SetAttr => set_attributes(files, request, reply_buffer)?,
+            Operation::ReadLink => reply_buffer.0.extend(files.read_link(id)?),
+            Operation::Open => reply_buffer.u64s(&[0, OPEN_FLAGS.into()]),
             Operation::Release => files.close(id),
             Operation::Read | Operation::Write | Operation::FAllocate | Operation::LSeek => {
-                content(files, request, answer)?;
+                handle_data_op(files, request, reply_buffer)?;
             }
             Operation::StatFs => {
-                let (pages, free) = files.space();
-                answer.u64s(&[pages, free, free, pages, free]);
-                answer.u32s(&[PAGE as u32, MOST_NAME as u32, PAGE as u32, 0, 0, 0, 0, 0, 0, 0]);
+                let (pages, free) = files.total_and_free_pages();
+                reply_buffer.u64s(&[pages, free, free, pages, free]);
+                reply_buffer.u32s(&[PAGE_SIZE as u32, MAX_NAME_LEN as u32, PAGE_SIZE as u32, 0, 0, 0, 0, 0, 0, 0]);
             }
             Operation::OpenDir => {
-                self.opened += 1;
-                answer.u64s(&[self.opened, 0]);
+                self.last_handle += 1;
+                reply_buffer.u64s(&[self.last_handle, 0]);
             }
-            Operation::ReadDir => self.list(files, request, answer)?,
-            Operation::ReleaseDir => drop(self.lists.remove(&request.u64())),
+            Operation::ReadDir => self.read_dir(files, request, reply_buffer)?,
+            Operation::ReleaseDir => drop(self.listings.remove(&request.u64())),
             Operation::Destroy => {}
-            // The kernel does not ask again, and gives programs what it has instead.
+            // After `ENOSYS`, the kernel stops sending this request and uses its fallback.
             Operation::Interrupt | Operation::Unknown => return Err(Errno::ENOSYS),
-            _ => names(files, request, answer)?,
+            _ => handle_namespace_op(files, request, reply_buffer)?,
         }
-        Ok(Then::Answer)
+        Ok(Disposition::Reply)
     }
 
-    /// Names in a folder from a place on. Whoever begins anew sees what is there now.
-    fn list(&mut self, files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<(), Errno> {
-        let (handle, from, most) = (request.u64(), request.u64(), request.u32());
+    /// Lists a directory from the given offset. Offset 0 takes a new snapshot.
+    fn read_dir(
+        &mut self,
+        files: &mut FileSystem,
+        request: &mut FuseRequest,
+        reply_buffer: &mut FuseReply,
+    ) -> Result<(), Errno> {
+        let (handle, from, max_bytes) = (request.u64(), request.u64(), request.u32());
         if from == 0 {
-            self.lists.insert(handle, files.list(request.id)?);
+            self.listings.insert(handle, files.read_dir(request.id)?);
         }
-        let all = self.lists.get(&handle).ok_or(Errno::EBADF)?;
+        let all = self.listings.get(&handle).ok_or(Errno::EBADF)?;
         for (at, (name, id, mode)) in all.iter().enumerate().skip(from as usize) {
-            if !answer.name(*id, at as u64 + 1, *mode, name, most as usize) {
+            if !reply_buffer.dir_entry(*id, at as u64 + 1, *mode, name, max_bytes as usize) {
                 break;
             }
         }
@@ -103,22 +108,27 @@ impl Server {
     }
 }
 
-fn init(request: &mut Request, answer: &mut Answer) {
+fn init(request: &mut FuseRequest, reply_buffer: &mut FuseReply) {
     let (_, minor, read_ahead, offered) = (request.u32(), request.u32(), request.u32(), request.u32());
-    answer.u32s(&[7, minor.min(38), read_ahead, offered & WANTED]);
-    // Requests in the background, and when there are too many; two numbers of 16 bits.
-    answer.u32s(&[64 | 48 << 16, MOST_BYTES, 1, MOST_BYTES / PAGE as u32, 0, 0, 0, 0, 0, 0, 0, 0]);
+    reply_buffer.u32s(&[7, minor.min(38), read_ahead, offered & INIT_FLAGS]);
+    // `max_background` and `congestion_threshold` are packed as two 16-bit numbers.
+    reply_buffer.u32s(&[64 | 48 << 16, MAX_WRITE_BYTES, 1, MAX_WRITE_BYTES / PAGE_SIZE as u32, 0, 0, 0, 0, 0, 0, 0, 0]);
 }
 
-/// Requests about names.
-fn names(files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<(), Errno> {
-    let folder = request.id;
-    let meta = |mode: u32| Meta { mode, user: request.user, group: request.group, ..Meta::default() };
+/// Handles requests that look up or modify directory entries.
+fn handle_namespace_op(
+    files: &mut FileSystem,
+    request: &mut FuseRequest,
+    reply_buffer: &mut FuseReply,
+) -> Result<(), Errno> {
+    let dir = request.id;
+    let meta =
+        |mode: u32| FileAttributes { mode, user: request.user, group: request.group, ..FileAttributes::default() };
     let found = match request.operation {
-        Operation::Lookup => match files.look_up(folder, request.name()) {
-            // So that the kernel remembers that there is nothing.
+        Operation::Lookup => match files.lookup(dir, request.name()) {
+            // Return a negative entry so that the kernel caches the miss.
             Err(Errno::ENOENT) => {
-                answer.entry(None);
+                reply_buffer.entry(None);
                 return Ok(());
             }
             found => found?,
@@ -127,87 +137,95 @@ fn names(files: &mut Files, request: &mut Request, answer: &mut Answer) -> Resul
             let mut meta = meta(0);
             let (_, mode, _, _) = (request.u32(), request.u32(), request.u32(), request.u32());
             meta.mode = mode & !S_IFDIR | S_IFREG;
-            files.make(folder, request.name(), meta, None)?
+            files.create(dir, request.name(), meta, None)?
         }
         Operation::MkNod => {
             let mut meta = meta(0);
             (meta.mode, meta.device, _, _) = (request.u32(), request.u32(), request.u32(), request.u32());
-            files.make(folder, request.name(), meta, None)?
+            files.create(dir, request.name(), meta, None)?
         }
         Operation::MkDir => {
             let mut meta = meta(0);
             (meta.mode, _) = (request.u32() | S_IFDIR, request.u32());
-            files.make(folder, request.name(), meta, None)?
+            files.create(dir, request.name(), meta, None)?
         }
         Operation::SymLink => {
             let (meta, name) = (meta(0), request.name());
-            files.make(folder, name, meta, Some(request.name()))?
+            files.create(dir, name, meta, Some(request.name()))?
         }
         Operation::Link => {
             let id = request.u64();
-            files.link(id, folder, request.name())?;
+            files.link(id, dir, request.name())?;
             id
         }
-        Operation::Unlink => return files.remove(folder, request.name(), false),
-        Operation::RmDir => return files.remove(folder, request.name(), true),
+        Operation::Unlink => return files.remove(dir, request.name(), false),
+        Operation::RmDir => return files.remove(dir, request.name(), true),
         _ => return rename(files, request),
     };
-    files.hold(found);
-    answer.entry(Some(&files.stat(found)?));
+    files.retain(found);
+    reply_buffer.entry(Some(&files.stat(found)?));
     if request.operation == Operation::Create {
-        answer.u64s(&[0, OPEN.into()]);
+        reply_buffer.u64s(&[0, OPEN_FLAGS.into()]);
     }
     Ok(())
 }
 
-fn rename(files: &mut Files, request: &mut Request) -> Result<(), Errno> {
+fn rename(files: &mut FileSystem, request: &mut FuseRequest) -> Result<(), Errno> {
     const NO_REPLACE: u64 = 1;
     const EXCHANGE: u64 = 2;
     let to = request.u64();
-    // Flags, and four bytes of nothing.
+    // The flags are followed by four bytes of padding.
     let flags = if request.operation == Operation::Rename2 { request.u64() & 0xffff_ffff } else { 0 };
     let (old, new) = (request.name(), request.name());
     if flags & !(NO_REPLACE | EXCHANGE) != 0 {
         return Err(Errno::EINVAL);
     }
-    if flags & NO_REPLACE != 0 && files.look_up(to, new).is_ok() {
+    if flags & NO_REPLACE != 0 && files.lookup(to, new).is_ok() {
         return Err(Errno::EEXIST);
     }
     files.rename((request.id, old), (to, new), flags & EXCHANGE != 0)
 }
 
-/// Requests about the bytes of a file.
-fn content(files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<(), Errno> {
+/// Handles requests on the contents of a file.
+fn handle_data_op(
+    files: &mut FileSystem,
+    request: &mut FuseRequest,
+    reply_buffer: &mut FuseReply,
+) -> Result<(), Errno> {
     const SEEK_DATA: u32 = 3;
     let (id, _, at) = (request.id, request.u64(), request.u64());
     match request.operation {
-        Operation::Read => files.read(id, at, request.u32().into(), &mut answer.0)?,
+        Operation::Read => files.read(id, at, request.u32().into(), &mut reply_buffer.0)?,
         Operation::Write => {
             let length = request.u32();
-            // Flags and the owner of locks.
+            // Skip the flags and the lock owner.
             let _ = (request.u32(), request.u64(), request.u64());
             files.write(id, at, &request.rest()[..length as usize])?;
-            answer.u32s(&[length, 0]);
+            reply_buffer.u32s(&[length, 0]);
         }
         Operation::FAllocate => {
             let (length, mode) = (request.u64(), request.u32() as i32);
             let (end, keeps_length) = (at.checked_add(length).ok_or(Errno::EFBIG)?, mode & FALLOC_FL_KEEP_SIZE != 0);
             if mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE) != 0 {
-                files.clear(id, at, end, keeps_length)?;
+                files.zero_range(id, at, end, keeps_length)?;
             } else if !keeps_length && end > files.stat(id)?.length {
                 files.set_length(id, end)?;
             }
         }
         _ => {
             let found = files.seek(id, at, request.u32() == SEEK_DATA)?;
-            answer.u64s(&[found]);
+            reply_buffer.u64s(&[found]);
         }
     }
     Ok(())
 }
 
-/// Sets what a request names: length, owner, permissions, times.
-fn set(files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<(), Errno> {
+/// Sets the attributes that the request selects: length, owner, permissions and times.
+fn set_attributes(
+    files: &mut FileSystem,
+    request: &mut FuseRequest,
+    reply_buffer: &mut FuseReply,
+) -> Result<(), Errno> {
     let (id, valid) = (request.id, request.u32());
     let (_, _, length, _) = (request.u32(), request.u64(), request.u64(), request.u64());
     let seconds = [request.u64(), request.u64(), request.u64()];
@@ -217,22 +235,22 @@ fn set(files: &mut Files, request: &mut Request, answer: &mut Answer) -> Result<
     if has(3) && files.stat(id)?.length != length {
         files.set_length(id, length)?;
     }
-    let (now, was) = (files.now(), files.stat(id)?.meta);
-    let time = |value: u64, given: u32, now_too: Option<u32>, was: u64| match () {
-        () if now_too.is_some_and(has) => now,
-        () if has(given) => value,
-        () => was,
+    let (now, previous) = (files.now(), files.stat(id)?.meta);
+    let time = |value: u64, value_bit: u32, now_bit: Option<u32>, previous: u64| match () {
+        () if now_bit.is_some_and(has) => now,
+        () if has(value_bit) => value,
+        () => previous,
     };
-    let meta = Meta {
-        mode: if has(0) { mode } else { was.mode },
-        user: if has(1) { user } else { was.user },
-        group: if has(2) { group } else { was.group },
-        accessed: time(times[0], 4, Some(7), was.accessed),
-        modified: time(times[1], 5, Some(8), was.modified),
+    let meta = FileAttributes {
+        mode: if has(0) { mode } else { previous.mode },
+        user: if has(1) { user } else { previous.user },
+        group: if has(2) { group } else { previous.group },
+        accessed: time(times[0], 4, Some(7), previous.accessed),
+        modified: time(times[1], 5, Some(8), previous.modified),
         changed: time(times[2], 10, None, now),
-        ..was
+        ..previous
     };
-    files.set_meta(id, meta)?;
-    answer.stat(&files.stat(id)?);
+    files.set_attributes(id, meta)?;
+    reply_buffer.stat(&files.stat(id)?);
     Ok(())
 }

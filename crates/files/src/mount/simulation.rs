@@ -1,12 +1,12 @@
-//! Serves a simulation, whose hosts all run on one thread: what that asks is answered at once, in its order.
+//! Serves a simulation whose hosts all run on one thread. That thread's requests are handled immediately and in order.
 //!
-//! What other threads of its process ask waits for their turn: until every thread sleeps. Then either the simulation waits for them,
-//! or it has asked how much room there is (`statfs`), as [`Disk::settle`](super::Disk::settle) does, which is answered last. So the
-//! threads of a database come one after the other, and always at the same place in a run.
+//! Requests from other threads of the process are deferred until all threads are asleep. At that point the simulation
+//! is either waiting for those threads or has called `statfs`, as [`Disk::settle`](super::Disk::settle) does, which is
+//! handled last. A database's background threads therefore run one at a time, and always at the same point in a run.
 
-use super::server::{Server, Then};
-use super::wire::{Answer, Operation, Request, WRITE_HEAD};
-use super::{Shared, lock, mounted, next, reply, room};
+use super::protocol::{FuseReply, FuseRequest, Operation, WRITE_HEADER_LEN};
+use super::server::{Disposition, FuseServer};
+use super::{Shared, lock, mount_fuse, read_request, reply, request_buffer};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::close;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -21,183 +21,192 @@ use std::sync::mpsc::channel;
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// What the threads that serve call themselves.
-const NAME: &str = "schism disk";
-/// How long nobody may have asked anything before it is looked whether all threads sleep.
-const PAUSE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000 };
-/// After this long a thread that never sleeps holds up nobody any more.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The name of the serving threads.
+const THREAD_NAME: &str = "schism disk";
+/// The time without requests after which to check whether all threads are asleep.
+const QUIET_PERIOD: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000 };
+/// The maximum time to wait for a thread that never sleeps.
+const SLEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Mounts a disk, and starts the thread that answers until it is unmounted.
-pub(crate) fn serve(shared: &Arc<Shared>, folder: &Path, user: u32) -> io::Result<JoinHandle<()>> {
-    let (shared, folder, (said, ready)) = (shared.clone(), folder.to_owned(), channel());
-    let serving = move || {
-        let device = match have_own_files().and_then(|()| mounted(&folder)) {
+/// Mounts a disk and starts the thread that serves it until it is unmounted.
+pub(crate) fn serve(shared: &Arc<Shared>, dir: &Path, simulation_thread: u32) -> io::Result<JoinHandle<()>> {
+    let (shared, dir, (ready_sender, ready)) = (shared.clone(), dir.to_owned(), channel());
+    let run = move || {
+        let device = match unshare_file_table().and_then(|()| mount_fuse(&dir)) {
             Ok(device) => device,
-            Err(error) => return drop(said.send(Err(error))),
+            Err(error) => return drop(ready_sender.send(Err(error))),
         };
-        let (server, answer, mut late) = (Server::default(), Answer(Vec::with_capacity(4096)), room());
-        late.clear();
-        let _ = said.send(Ok(()));
-        Serving { shared: &shared, device: &device, server, answer, late }.serve(user);
+        let (server, reply_buffer, mut deferred) =
+            (FuseServer::default(), FuseReply(Vec::with_capacity(4096)), request_buffer());
+        deferred.clear();
+        let _ = ready_sender.send(Ok(()));
+        SimulationServer { shared: &shared, device: &device, server, reply_buffer, deferred }.serve(simulation_thread);
     };
-    let thread = Builder::new().name(NAME.into()).spawn(serving)?;
-    ready.recv().expect("it says how it went")?;
+    let thread = Builder::new().name(THREAD_NAME.into()).spawn(run)?;
+    ready.recv().expect("the serving thread should report whether mounting succeeded")?;
     Ok(thread)
 }
 
-/// From now on this thread has files of its own, and none is open. When the process is killed while it waits for its own disk, the
-/// device is closed with this thread, and nobody waits any more.
-fn have_own_files() -> io::Result<()> {
+/// Gives this thread a private file descriptor table and closes all but the standard streams.
+///
+/// If the process is killed while blocked on its own disk, the FUSE device is then closed with this thread, which
+/// unblocks the others.
+fn unshare_file_table() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
     let open: Vec<_> = fs::read_dir("/proc/thread-self/fd")?.filter_map(|file| Some(file.ok()?.file_name())).collect();
     for file in open.iter().filter_map(|file| file.to_str()?.parse::<i32>().ok()).filter(|file| *file > 2) {
-        // The list itself is closed by now.
+        // The descriptor that was used to list the directory is already closed.
         let _ = close(file);
     }
     Ok(())
 }
 
-struct Serving<'a> {
+struct SimulationServer<'a> {
     shared: &'a Shared,
     device: &'a File,
-    server: Server,
-    answer: Answer,
-    /// Requests that were answered, and not carried out yet.
-    late: Vec<u8>,
+    server: FuseServer,
+    reply_buffer: FuseReply,
+    /// Write requests that were acknowledged but not yet applied.
+    deferred: Vec<u8>,
 }
 
-impl Serving<'_> {
-    fn serve(mut self, user: u32) {
-        let mut bytes = room();
-        // The requests of each thread, the simulation's last.
+impl SimulationServer<'_> {
+    fn serve(mut self, simulation_thread: u32) {
+        let mut bytes = request_buffer();
+        // The pending requests of each thread, with the simulation's sorted last.
         let mut waiting: BTreeMap<(bool, u32), VecDeque<Vec<u8>>> = BTreeMap::new();
         let mut since = Instant::now();
         loop {
             if let Some(mut first) = waiting.first_entry()
-                && self.is_quiet_for(PAUSE)
+                && self.is_quiet_for(QUIET_PERIOD)
             {
-                // Who fell asleep while this looked may have asked something before.
-                if all_sleep(false) && self.is_quiet_for(Timespec::default()) || since.elapsed() > PATIENCE {
-                    let request = first.get_mut().pop_front().expect("whoever has no request does not wait");
+                // A thread that fell asleep during the check may have sent a request just before.
+                if all_threads_asleep(false) && self.is_quiet_for(Timespec::default())
+                    || since.elapsed() > SLEEP_TIMEOUT
+                {
+                    let request = first.get_mut().pop_front().expect("a waiting thread should have a request");
                     if first.get().is_empty() {
                         first.remove();
                     }
-                    self.shared.is_awaited.store(!waiting.is_empty(), Ordering::Relaxed);
-                    self.answer(&request);
+                    self.shared.has_waiters.store(!waiting.is_empty(), Ordering::Relaxed);
+                    self.handle(&request);
                     since = Instant::now();
                 }
                 continue;
             }
-            let Some(length) = next(self.device, &mut bytes) else { return };
-            let request = Request::new(&bytes[..length]);
-            if request.is_write_back() && self.late.len() + length <= self.late.capacity() {
-                self.acknowledge(&bytes[..length]);
+            let Some(length) = read_request(self.device, &mut bytes) else { return };
+            let request = FuseRequest::new(&bytes[..length]);
+            if request.is_write_back() && self.deferred.len() + length <= self.deferred.capacity() {
+                self.defer_write_back(&bytes[..length]);
                 continue;
             }
-            self.catch_up();
-            let is_user = request.thread == user;
-            let waits = match is_user {
+            self.apply_deferred();
+            let is_simulation = request.thread == simulation_thread;
+            let must_wait = match is_simulation {
                 true => request.operation == Operation::StatFs,
-                false => match name_of(request.thread) {
-                    Some(name) if name != NAME => {
-                        lock(&self.shared.others).insert(name);
+                false => match thread_name(request.thread) {
+                    Some(name) if name != THREAD_NAME => {
+                        lock(&self.shared.other_threads).insert(name);
                         true
                     }
-                    // The kernel's, of another process, or about this mount itself.
+                    // The request comes from the kernel, another process or a serving thread.
                     _ => false,
                 },
             };
-            if !waits {
-                self.answer(&bytes[..length]);
+            if !must_wait {
+                self.handle(&bytes[..length]);
                 continue;
             }
             if waiting.is_empty() {
                 since = Instant::now();
             }
-            waiting.entry((is_user, request.thread)).or_default().push_back(bytes[..length].to_vec());
-            self.shared.is_awaited.store(true, Ordering::Relaxed);
+            waiting.entry((is_simulation, request.thread)).or_default().push_back(bytes[..length].to_vec());
+            self.shared.has_waiters.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Whether nobody asks anything for so long.
+    /// Returns `true` if no request arrives within `pause`.
     fn is_quiet_for(&self, pause: Timespec) -> bool {
         poll(&mut [PollFd::new(self.device, PollFlags::IN)], Some(&pause)) == Ok(0)
     }
 
-    /// Answers the kernel, which writes memory that is shared with a file, and carries that out later. Until it has its answer, this
-    /// process may get no more memory, in which this could be carried out: `munmap(2)` waits for it with the process's map locked.
-    fn acknowledge(&mut self, bytes: &[u8]) {
-        self.late.extend_from_slice(bytes);
-        let request = Request::new(bytes);
-        self.answer.begin();
-        self.answer.u32s(&[request.rest().len() as u32 - WRITE_HEAD, 0]);
-        reply(self.device, &mut self.answer, request.unique, Ok(()));
+    /// Acknowledges a write-back of a shared mapping and defers applying it.
+    ///
+    /// Applying it may allocate, which could deadlock: `munmap(2)` holds the process's memory map lock while it waits
+    /// for the reply.
+    fn defer_write_back(&mut self, bytes: &[u8]) {
+        self.deferred.extend_from_slice(bytes);
+        let request = FuseRequest::new(bytes);
+        self.reply_buffer.reset();
+        self.reply_buffer.u32s(&[request.rest().len() as u32 - WRITE_HEADER_LEN, 0]);
+        reply(self.device, &mut self.reply_buffer, request.unique, Ok(()));
     }
 
-    /// Carries out what was only answered.
-    fn catch_up(&mut self) {
-        let late = std::mem::take(&mut self.late);
-        let mut rest = &late[..];
+    /// Applies the deferred writes.
+    fn apply_deferred(&mut self) {
+        let deferred = std::mem::take(&mut self.deferred);
+        let mut rest = &deferred[..];
         while let Some(length) = rest.first_chunk().map(|length| u32::from_ne_bytes(*length) as usize) {
             let mut files = lock(&self.shared.files);
-            files.at(0);
-            self.answer.begin();
-            // The kernel has dropped it, whatever becomes of it.
-            let _ = self.server.serve(&mut files, &mut Request::new(&rest[..length]), &mut self.answer);
+            files.set_time(0);
+            self.reply_buffer.reset();
+            // The write was already acknowledged, so an error cannot be reported.
+            let _ = self.server.serve(&mut files, &mut FuseRequest::new(&rest[..length]), &mut self.reply_buffer);
             rest = &rest[length..];
         }
-        self.late = late;
-        self.late.clear();
+        self.deferred = deferred;
+        self.deferred.clear();
     }
 
-    fn answer(&mut self, bytes: &[u8]) {
-        let mut request = Request::new(bytes);
-        self.answer.begin();
+    fn handle(&mut self, bytes: &[u8]) {
+        let mut request = FuseRequest::new(bytes);
+        self.reply_buffer.reset();
         let mut files = lock(&self.shared.files);
-        // Each change has a moment of its own. How often the kernel asks for what it has forgotten is its affair.
-        if request.operation.changes() {
-            files.at(0);
+        // Give each modification its own timestamp. Reads do not advance the time, because their number depends on the
+        // kernel's caches.
+        if request.operation.may_modify() {
+            files.set_time(0);
         }
-        let served = match self.server.serve(&mut files, &mut request, &mut self.answer) {
-            Ok(Then::Nothing) => return,
-            Ok(Then::Sync { id, data_only }) => files.sync(id, data_only),
+        let served = match self.server.serve(&mut files, &mut request, &mut self.reply_buffer) {
+            Ok(Disposition::NoReply) => return,
+            Ok(Disposition::Sync { id, data_only }) => files.sync(id, data_only),
             served => served.map(drop),
         };
         drop(files);
-        reply(self.device, &mut self.answer, request.unique, served);
+        reply(self.device, &mut self.reply_buffer, request.unique, served);
     }
 }
 
-/// What a thread of this process calls itself.
-fn name_of(thread: u32) -> Option<String> {
+/// Returns the name of a thread of this process.
+fn thread_name(thread: u32) -> Option<String> {
     fs::read_to_string(format!("/proc/self/task/{thread}/comm")).ok().map(|name| name.trim().to_owned())
 }
 
-/// Whether all other threads of this process sleep, and have slept while this looked. `even_disks`: those that serve disks, too.
-pub(crate) fn all_sleep(even_disks: bool) -> bool {
+/// Returns `true` if all other threads of this process were asleep throughout the check. Serving threads count only if
+/// `include_servers` is set.
+pub(crate) fn all_threads_asleep(include_servers: bool) -> bool {
     let own = gettid().as_raw_nonzero().to_string();
-    let look = || -> Option<Vec<String>> {
-        let mut slept = Vec::new();
+    let sample = || -> Option<Vec<String>> {
+        let mut switch_counts = Vec::new();
         for thread in fs::read_dir("/proc/self/task").ok()? {
             let thread = thread.ok()?;
             if thread.file_name() == *own {
                 continue;
             }
             let status = fs::read_to_string(thread.path().join("status")).ok()?;
-            let of = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().trim();
-            if !even_disks && of("Name:") == NAME {
+            let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().trim();
+            if !include_servers && field("Name:") == THREAD_NAME {
                 continue;
             }
-            // `D`: it waits for a file at which another one is at work, who waits for an answer.
-            if !of("State:").starts_with(['S', 'D']) {
+            // `D`: the thread is blocked on a file that is locked by another thread waiting for a reply.
+            if !field("State:").starts_with(['S', 'D']) {
                 return None;
             }
-            // How often it fell asleep.
-            slept.push(of("voluntary_ctxt_switches:").to_owned());
+            // The number of times that the thread has gone to sleep.
+            switch_counts.push(field("voluntary_ctxt_switches:").to_owned());
         }
-        Some(slept)
+        Some(switch_counts)
     };
-    let before = look();
-    before.is_some() && before == look()
+    let before = sample();
+    before.is_some() && before == sample()
 }

@@ -1,111 +1,114 @@
-//! `course`: what a course asks for, and what the programs that were handed in are worth.
+//! The `course` command, which lists a course's steps and grades submissions.
 
-use super::gradebook::{Book, Outputs, Row, Setting};
-use super::grader::{Grader, Lost, Place, has_sandbox};
-use super::hand_in::{HandIn, hand_ins};
-use super::salt::salt;
-use crate::cluster::child::patience;
-use crate::course::grade::Tried;
-use crate::course::{Course, Part, Ready, Step, Trial};
-use crate::{Pace, system};
+use super::gradebook::{GradeOutputArgs, GradeRow, Gradebook, GradebookSettings};
+use super::grader::{Grader, GraderFailure, GraderSetup, check_sandbox};
+use super::salt::load_salt;
+use super::submission::{Submission, find_submissions};
+use crate::cluster::child::response_timeout;
+use crate::course::grade::SeedSetResult;
+use crate::course::{Course, CourseStep, LoadedStep, SeedSet, Trial};
+use crate::{ClockMode, system};
 use clap::{Args, Subcommand};
-use schism::report::json;
+use schism::report::json_lines;
 use schism::run::System;
-use schism::scenario::suggest::allowed;
+use schism::scenario::suggest::allowed_names_help;
 use schism_cli::warn::warn;
-use schism_cli::{Exit, Failure, Jobs, Terminal, load};
+use schism_cli::{CliError, CommandStatus, JobsArg, Terminal, load_scenario};
 use schism_viewer::Program;
-use schism_viewer::style::{Tone, WIDTH, hang, wrap};
+use schism_viewer::style::{Highlight, LINE_WIDTH, wrap, wrap_with_prefix};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The course of this repository, from its root.
-const OURS: &str = "examples/course";
-/// The file that makes a folder a course.
-const FILE: &str = "course.toml";
+/// The path of the built-in course, relative to the repository root.
+const DEFAULT_COURSE_DIR: &str = "examples/course";
+/// The name of a course's manifest file.
+const MANIFEST_FILE: &str = "course.toml";
 
 /// Arguments of `course`.
 #[derive(Args)]
 pub(crate) struct CourseArgs {
     #[command(subcommand)]
-    task: Task,
+    task: CourseCommand,
 }
 
 #[derive(Subcommand)]
-enum Task {
-    /// Show the steps, or one of them in full: what to build, and what will be thrown at it.
+enum CourseCommand {
+    /// List the steps, or show one step's assignment and trials.
+    #[command(after_help = "Example:\n  schism-nodes course list echo")]
     List(List),
-    /// Run the programs in a folder, and say what each step is worth.
+    /// Run the submitted programs and report the points for each step.
+    #[command(after_help = "Example:\n  schism-nodes course grade submissions --step echo")]
     Grade(Grade),
 }
 
-/// Which course.
+/// The option that selects a course.
 #[derive(Args)]
-struct Folder {
-    /// The course's folder.
-    #[arg(long, value_name = "FOLDER", default_value = OURS)]
+struct CourseDirArg {
+    /// Directory of the course.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_COURSE_DIR)]
     course: PathBuf,
 }
 
 #[derive(Args)]
 struct List {
-    /// The name of a step.
+    /// Name of the step to show.
     step: Option<String>,
     #[command(flatten)]
-    place: Folder,
+    course_dir: CourseDirArg,
 }
 
 #[derive(Args)]
 struct Grade {
-    /// The folder of one program, with its `nodes.toml`; or a folder of such folders, one for each student.
-    folder: PathBuf,
+    /// Directory of one submission (with a `nodes.toml`), or a directory with one such subdirectory per student.
+    dir: PathBuf,
     #[command(flatten)]
-    place: Folder,
-    /// Grade this step only; may be given again.
+    course_dir: CourseDirArg,
+    /// Grade only this step (may be repeated).
     #[arg(long, value_name = "NAME")]
     step: Vec<String>,
-    /// The salt of the held-out seeds is the first line of this file, or of standard input (`-`). Without a salt only the
-    /// practice seeds are run. The variable SCHISM_COURSE_SALT may have it, too.
+    /// Read the salt for the held-out seeds from the first line of FILE, or of standard input (`-`). The salt can also
+    /// be set with SCHISM_COURSE_SALT. Without a salt, only the practice seeds are run.
     #[arg(long, value_name = "FILE")]
     salt_file: Option<PathBuf>,
-    /// Say which held-out seed failed and how, and not only what failed. For the teacher's eyes.
+    /// Show the seed and details of held-out failures (for teachers only).
     #[arg(long)]
     reveal: bool,
-    /// How many seconds of real time one run may take.
+    /// Wall-clock time limit per run, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     limit: u64,
     #[command(flatten)]
-    jobs: Jobs,
+    jobs: JobsArg,
     #[command(flatten)]
-    outputs: Outputs,
+    outputs: GradeOutputArgs,
 }
 
 impl CourseArgs {
-    /// Shows or grades.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    /// Runs the selected subcommand.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match &self.task {
-            Task::List(list) => list.run(terminal),
-            Task::Grade(grade) => grade.run(terminal),
+            CourseCommand::List(list) => list.run(terminal),
+            CourseCommand::Grade(grade) => grade.run(terminal),
         }
     }
 }
 
-impl Folder {
-    fn read(&self) -> Result<Course, Failure> {
-        let path = self.course.join(FILE);
+impl CourseDirArg {
+    fn read(&self) -> Result<Course, CliError> {
+        let path = self.course.join(MANIFEST_FILE);
         let shown = path.display();
         let text = std::fs::read_to_string(&path).map_err(|error| {
-            Failure::input(format!(
-                "{shown}: {error}; name the folder of a course with --course (the schism repository has one in {OURS})"
+            CliError::input(format!(
+                "cannot read {shown}: {error}; use --course to select a course directory (the schism repository \
+                 has one in {DEFAULT_COURSE_DIR})"
             ))
         })?;
-        Course::parse(&text).map_err(|why| Failure::input(format!("{shown}: {why}")))
+        Course::parse(&text).map_err(|error| CliError::input(format!("{shown}: {error}")))
     }
 
-    /// The steps of these names, or all, each with its scenarios.
-    fn ready<'a>(&self, course: &'a Course, names: &[String]) -> Result<Vec<Ready<'a>>, Failure> {
+    /// Loads the named steps, or all steps if `names` is empty, with their scenarios.
+    fn load_steps<'a>(&self, course: &'a Course, names: &[String]) -> Result<Vec<LoadedStep<'a>>, CliError> {
         for name in names {
-            step(course, name)?;
+            find_step(course, name)?;
         }
         let steps = course.steps.iter().filter(|step| names.is_empty() || names.contains(&step.name));
         steps
@@ -113,136 +116,152 @@ impl Folder {
                 let trials = step
                     .trials
                     .iter()
-                    .map(|trial| Ok((trial, load(&self.course.join(&trial.scenario).display().to_string())?)));
-                Ok(Ready { step, trials: trials.collect::<Result<_, Failure>>()? })
+                    .map(|trial| Ok((trial, load_scenario(&self.course.join(&trial.scenario).display().to_string())?)));
+                Ok(LoadedStep { step, trials: trials.collect::<Result<_, CliError>>()? })
             })
             .collect()
     }
 }
 
-fn step<'a>(course: &'a Course, name: &str) -> Result<&'a Step, Failure> {
+fn find_step<'a>(course: &'a Course, name: &str) -> Result<&'a CourseStep, CliError> {
     let names = || course.steps.iter().map(|step| step.name.as_str()).collect();
-    let unknown = || Failure::Usage(format!("there is no step `{name}`; {}", allowed(name, names())));
+    let unknown = || CliError::Usage(format!("unknown step `{name}`; {}", allowed_names_help(name, names())));
     course.steps.iter().find(|step| step.name == name).ok_or_else(unknown)
 }
 
 impl List {
-    fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        let course = self.place.read()?;
-        let only = self.step.as_deref().map(|name| step(&course, name)).transpose()?;
+    fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let course = self.course_dir.read()?;
+        let only = self.step.as_deref().map(|name| find_step(&course, name)).transpose()?;
         let shown = course.steps.iter().filter(|step| only.is_none_or(|only| only.name == step.name));
         if terminal.json {
             for step in shown.clone() {
-                terminal.line(&json::line("step", step))?;
+                terminal.line(&json_lines::to_json_line("step", step))?;
             }
-            terminal.line(&json::line("steps", serde_json::json!({ "steps": shown.count() })))?;
-            return Ok(Exit::Expected);
+            terminal.line(&json_lines::to_json_line("steps", serde_json::json!({ "steps": shown.count() })))?;
+            return Ok(CommandStatus::Expected);
         }
         let style = terminal.style;
         if let Some(step) = only {
-            return terminal.print(&style.plain_text(&in_full(step))).map(|()| Exit::Expected);
+            return terminal
+                .print(&style.replace_unsupported_chars(&format_step(step)))
+                .map(|()| CommandStatus::Expected);
         }
-        let mut text = format!("{}\n\n", style.paint(Tone::Strong, &course.title));
+        let mut text = format!("{}\n\n", style.paint(Highlight::Strong, &course.title));
         for (number, step) in (1..).zip(shown) {
             let points: u32 = step.trials.iter().map(|trial| trial.points).sum();
             let trials: Vec<&str> = step.trials.iter().map(|trial| trial.name.as_str()).collect();
             let title = format!("{}: {}", step.name, step.title);
-            text.push_str(&format!("{}\n", hang(&format!("{number}. "), &title, 3)));
-            text.push_str(&format!("{}\n", hang("   ", &format!("{points} points: {}", trials.join(", ")), 3)));
+            text.push_str(&format!("{}\n", wrap_with_prefix(&format!("{number}. "), &title, 3)));
+            text.push_str(&format!(
+                "{}\n",
+                wrap_with_prefix("   ", &format!("{points} points: {}", trials.join(", ")), 3)
+            ));
         }
-        text.push_str(&format!("\nA step in full: {} course list NAME\n", Program::NODES));
-        terminal.print(&style.plain_text(&text)).map(|()| Exit::Expected)
+        text.push_str(&format!("\nTo show one step:\n  {} course list NAME\n", Program::NODES));
+        terminal.print(&style.replace_unsupported_chars(&text)).map(|()| CommandStatus::Expected)
     }
 }
 
-/// A step for a person: what to build, and what will be thrown at it.
-fn in_full(step: &Step) -> String {
-    let mut text = format!("{}\n", wrap(&format!("{}: {}", step.name, step.title), WIDTH, 2));
+/// Formats a step's assignment and trials.
+fn format_step(step: &CourseStep) -> String {
+    let mut text = format!("{}\n", wrap(&format!("{}: {}", step.name, step.title), LINE_WIDTH, 2));
     for paragraph in step.build.trim().split("\n\n") {
-        text.push_str(&format!("\n{}\n", wrap(&paragraph.replace('\n', " "), WIDTH, 0)));
+        text.push_str(&format!("\n{}\n", wrap(&paragraph.replace('\n', " "), LINE_WIDTH, 0)));
     }
-    text.push_str(&format!("\nService: {}\n\nWhat will be thrown at it\n", step.service.name()));
+    text.push_str(&format!("\nService: {}\n\nTrials\n", step.service.name()));
     for trial in &step.trials {
-        text.push_str(&format!("\n{}\n", hang("  ", &format!("{}: {}", trial.name, trial.thrown.trim()), 4)));
+        text.push_str(&format!(
+            "\n{}\n",
+            wrap_with_prefix("  ", &format!("{}: {}", trial.name, trial.faults.trim()), 4)
+        ));
         let Trial { points, practice, held_out, scenario, .. } = trial;
-        let seeds = format!("practice seeds {practice}, held out {held_out}; {points} points for each of the two");
-        text.push_str(&format!("{}\n", hang("    ", &format!("{scenario}; {seeds}"), 4)));
+        let seeds = format!("practice seeds {practice}, held-out seeds {held_out}; {points} points for each set");
+        text.push_str(&format!("{}\n", wrap_with_prefix("    ", &format!("{scenario}; {seeds}"), 4)));
     }
     text
 }
 
 impl Grade {
-    fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
-        // Whoever grades hears of it, and no student.
-        patience().map_err(Failure::Usage)?;
+    fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        // Report an invalid timeout setting to the teacher, instead of failing every submission.
+        response_timeout().map_err(CliError::Usage)?;
         let absolute = |path: &Path| std::path::absolute(path).map(|path| path.canonicalize().unwrap_or(path));
-        // A pipe lies in no folder. A descriptor has the name of its file only until it is closed.
+        // A pipe has no path to hide. Resolve the path before reading, because a descriptor's path is valid only while
+        // it is open.
         let salt_file = self.salt_file.as_ref().filter(|file| file.is_file());
-        let secret = [Some(&self.folder), Some(&self.place.course), salt_file];
+        let secret = [Some(&self.dir), Some(&self.course_dir.course), salt_file];
         let hidden = secret.into_iter().flatten().map(|path| absolute(path)).collect::<Result<_, _>>()?;
-        let salt = salt(self.salt_file.as_deref())?;
-        let course = self.place.read()?;
-        let ready = self.place.ready(&course, &self.step)?;
-        let hand_ins = hand_ins(&self.folder)?;
-        self.outputs.fit(hand_ins.len())?;
-        let sandbox = has_sandbox();
-        if let Err(why) = &sandbox {
+        let salt = load_salt(self.salt_file.as_deref())?;
+        let course = self.course_dir.read()?;
+        let steps = self.course_dir.load_steps(&course, &self.step)?;
+        let submissions = find_submissions(&self.dir)?;
+        self.outputs.check_student_count(submissions.len())?;
+        let sandbox = check_sandbox();
+        if let Err(reason) = &sandbox {
             warn(&format!(
-                "warning: the programs run without a sandbox: {why}\nThey can read what you can, share files, and change what \
-                 you have written. Grade where they can reach nothing but their own work, in a container for each."
+                "warning: the programs run without a sandbox: {reason}\nThey can read and modify your files and \
+                 share state with each other. Grade each submission in its own container."
             ));
         }
         let (home, jobs) = (std::env::home_dir(), self.jobs.count());
-        let place = Place { hand_in: None, hidden, home, is_sandbox: sandbox.is_ok(), jobs };
-        let setting = Setting {
+        let setup = GraderSetup { submission: None, hidden, home, use_sandbox: sandbox.is_ok(), jobs };
+        let settings = GradebookSettings {
             reveals: self.reveal,
             has_held_out: salt.is_some(),
             is_sandboxed: sandbox.is_ok(),
-            course: std::path::absolute(&self.place.course)?,
+            course: std::path::absolute(&self.course_dir.course)?,
         };
-        let mut book = Book::new(&self.outputs, setting, &ready, terminal)?;
-        for hand_in in &hand_ins {
-            book.begin(&hand_in.student);
-            let place = Place { hand_in: Some(hand_in.folder.clone()), ..place.clone() };
+        let mut gradebook = Gradebook::new(&self.outputs, settings, &steps, terminal)?;
+        for submission in &submissions {
+            gradebook.start_student(&submission.student);
+            let setup = GraderSetup { submission: Some(submission.dir.clone()), ..setup.clone() };
             let student =
-                Student { course: &course, hand_in, place, limit: Duration::from_secs(self.limit), grader: None };
-            student.grade(&ready, salt.as_deref(), &mut book)?;
-            book.end()?;
+                Student { course: &course, submission, setup, limit: Duration::from_secs(self.limit), grader: None };
+            student.grade(&steps, salt.as_deref(), &mut gradebook)?;
+            gradebook.finish_student()?;
         }
-        book.close()
+        gradebook.finish()
     }
 }
 
-/// A student whose work is being graded.
+/// The grading state of one student.
 struct Student<'a> {
     course: &'a Course,
-    hand_in: &'a HandIn,
-    place: Place,
+    submission: &'a Submission,
+    setup: GraderSetup,
     limit: Duration,
-    /// The process that does it, once it is needed; a new one after it was lost.
+    /// The grader process, which is started on demand and restarted after a failure.
     grader: Option<Grader>,
 }
 
 impl Student<'_> {
-    /// Grades the steps, and enters each row as soon as it is known.
-    fn grade(mut self, ready: &[Ready], salt: Option<&str>, book: &mut Book) -> Result<(), Failure> {
+    /// Grades the steps, and records each row as soon as it is known.
+    fn grade(mut self, ready: &[LoadedStep], salt: Option<&str>, gradebook: &mut Gradebook) -> Result<(), CliError> {
         for ready in ready {
             let step = ready.step;
-            let started = match &self.hand_in.commands {
-                Err((state, why)) => Err((*state, why.clone())),
-                Ok(commands) => match commands.of(&step.name) {
+            let started = match &self.submission.manifest {
+                Err((state, reason)) => Err((*state, reason.clone())),
+                Ok(commands) => match commands.command_for(&step.name) {
                     None => Err(("not_handed_in", format!("nodes.toml names no program for the step `{}`", step.name))),
-                    Some(command) => system::system(command, step.service, Pace::Lockstep)
+                    Some(command) => system::from_command(command, step.service, ClockMode::Lockstep)
                         .map_err(|error| ("unreadable", format!("nodes.toml, step `{}`: {error}", step.name)))
-                        .and_then(|system| self.starts(system).map(|()| system)),
+                        .and_then(|system| self.check_starts(system).map(|()| system)),
                 },
             };
             match started {
-                Ok(system) => self.try_step(ready, system, salt, book)?,
-                Err((state, why)) => {
+                Ok(system) => self.grade_step(ready, system, salt, gradebook)?,
+                Err((state, reason)) => {
                     for (trial, _) in &ready.trials {
-                        for part in parts(salt) {
-                            book.enter(Row::without(step, trial, part, state, &why, self.hand_in))?;
+                        for part in seed_sets(salt) {
+                            gradebook.add_row(GradeRow::ungraded(
+                                step,
+                                trial,
+                                part,
+                                state,
+                                &reason,
+                                self.submission,
+                            ))?;
                         }
                     }
                 }
@@ -251,63 +270,70 @@ impl Student<'_> {
         Ok(())
     }
 
-    fn grader(&mut self) -> Result<&mut Grader, Lost> {
+    fn grader(&mut self) -> Result<&mut Grader, GraderFailure> {
         let grader = match self.grader.take() {
             Some(grader) => grader,
-            None => Grader::start(&self.place, self.limit)?,
+            None => Grader::start(&self.setup, self.limit)?,
         };
         Ok(self.grader.insert(grader))
     }
 
-    fn starts(&mut self, system: System) -> Result<(), Lost> {
-        let starts = self.grader()?.starts(system);
-        self.keep(starts)?.map_err(|why| ("does_not_start", why))
+    fn check_starts(&mut self, system: System) -> Result<(), GraderFailure> {
+        let starts = self.grader()?.check_starts(system);
+        self.discard_grader_on_error(starts)?.map_err(|reason| ("does_not_start", reason))
     }
 
-    /// Forgets a grader that was lost.
-    fn keep<T>(&mut self, said: Result<T, Lost>) -> Result<T, Lost> {
-        if said.is_err() {
+    /// Discards the grader process if `result` says that it failed.
+    fn discard_grader_on_error<T>(&mut self, result: Result<T, GraderFailure>) -> Result<T, GraderFailure> {
+        if result.is_err() {
             self.grader = None;
         }
-        said
+        result
     }
 
-    /// A step's trials. After a program gave no answer in time its other trials are not run: each would cost as much.
-    fn try_step(&mut self, ready: &Ready, system: System, salt: Option<&str>, book: &mut Book) -> Result<(), Failure> {
-        let (step, mut is_over) = (ready.step, false);
+    /// Runs a step's trials. After a timeout the remaining trials are skipped, because each would take as long.
+    fn grade_step(
+        &mut self,
+        ready: &LoadedStep,
+        system: System,
+        salt: Option<&str>,
+        gradebook: &mut Gradebook,
+    ) -> Result<(), CliError> {
+        let (step, mut is_aborted) = (ready.step, false);
         for (trial, scenario) in &ready.trials {
-            for part in parts(salt) {
+            for part in seed_sets(salt) {
                 let seeds = match (part, salt) {
-                    (Part::HeldOut, Some(salt)) => trial.held_out_seeds(step, salt),
-                    _ => trial.practice_seeds().map_err(Failure::input)?,
+                    (SeedSet::HeldOut, Some(salt)) => trial.held_out_seeds(step, salt),
+                    _ => trial.practice_seeds().map_err(CliError::input)?,
                 };
-                let bar = book
-                    .progress(seeds.len() as u64, &format!("{} {} {}", self.hand_in.student, step.name, trial.name));
-                let tried = match is_over {
-                    true => Ok(Ok(Tried::default())),
-                    false => self.grader().and_then(|grader| grader.try_seeds(system, scenario, &seeds, || bar.inc(1))),
+                let bar = gradebook
+                    .progress(seeds.len() as u64, &format!("{} {} {}", self.submission.student, step.name, trial.name));
+                let result = match is_aborted {
+                    true => Ok(Ok(SeedSetResult::default())),
+                    false => self.grader().and_then(|grader| grader.run_seeds(system, scenario, &seeds, || bar.inc(1))),
                 };
                 bar.finish_and_clear();
-                let row = match self.keep(tried) {
-                    Ok(tried) => {
-                        let tried = tried.map_err(Failure::input)?;
-                        is_over |= tried.failed.as_ref().is_some_and(|failed| failed.reason.is_about_time());
-                        let hint = tried.failed.as_ref().and_then(|failed| self.course.hint(step, &failed.reason));
-                        Row::without(step, trial, part, "not_run", "", self.hand_in).graded(tried, trial, system, hint)
+                let row = match self.discard_grader_on_error(result) {
+                    Ok(result) => {
+                        let result = result.map_err(CliError::input)?;
+                        is_aborted |= result.failed.as_ref().is_some_and(|failed| failed.reason.is_timeout());
+                        let hint = result.failed.as_ref().and_then(|failed| self.course.hint(step, &failed.reason));
+                        GradeRow::ungraded(step, trial, part, "not_run", "", self.submission)
+                            .with_result(result, trial, system, hint)
                     }
-                    Err((state, why)) => {
-                        is_over = true;
-                        Row::without(step, trial, part, state, &why, self.hand_in)
+                    Err((state, reason)) => {
+                        is_aborted = true;
+                        GradeRow::ungraded(step, trial, part, state, &reason, self.submission)
                     }
                 };
-                book.enter(row)?;
+                gradebook.add_row(row)?;
             }
         }
         Ok(())
     }
 }
 
-/// Held-out seeds need a salt.
-fn parts(salt: Option<&str>) -> impl Iterator<Item = Part> + use<> {
-    std::iter::once(Part::Practice).chain(salt.map(|_| Part::HeldOut))
+/// Returns the seed sets to run. The held-out set requires a salt.
+fn seed_sets(salt: Option<&str>) -> impl Iterator<Item = SeedSet> + use<> {
+    std::iter::once(SeedSet::Practice).chain(salt.map(|_| SeedSet::HeldOut))
 }

@@ -1,65 +1,65 @@
-//! What a course's programs are worth, as a table, JSON lines, CSV, Gradescope's `results.json`, and JUnit XML.
+//! Reports grades as a table, JSON lines, CSV, Gradescope's `results.json` or JUnit XML.
 
-use super::hand_in::HandIn;
-use crate::course::grade::{Failed, Tried};
-use crate::course::{Part, Ready, Step, Trial};
+use super::submission::Submission;
+use crate::course::grade::{FailedRun, SeedSetResult};
+use crate::course::{CourseStep, LoadedStep, SeedSet, Trial};
 use clap::Args;
 use indicatif::ProgressBar;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use schism::history::visible::{spreadsheet_cell, visible};
-use schism::report::file::write_whole;
-use schism::report::json;
+use schism::history::escape::{escape_control_chars, escape_spreadsheet_cell};
+use schism::report::atomic_file::write_atomic;
+use schism::report::json_lines;
 use schism::run::System;
-use schism_cli::recordings::quoted;
-use schism_cli::unwritten::Unwritten;
-use schism_cli::{Exit, Failure, Terminal};
+use schism_cli::recordings::shell_quote;
+use schism_cli::write_errors::WriteErrors;
+use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
-use schism_viewer::style::{Tone, hang};
+use schism_viewer::style::{Highlight, wrap_with_prefix};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
-/// The forms that were asked for.
+/// The output options of `course grade`.
 #[derive(Args)]
-pub(crate) struct Outputs {
-    /// Print comma-separated values, a line for each part of a trial.
+pub(crate) struct GradeOutputArgs {
+    /// Print CSV, with one row per seed set of each trial.
     #[arg(long)]
     csv: bool,
-    /// Write Gradescope's results to this file (in an autograder: /autograder/results/results.json). For one program.
+    /// Write Gradescope results for a single submission to FILE (in an autograder, /autograder/results/results.json).
     #[arg(long, value_name = "FILE")]
     gradescope: Option<PathBuf>,
-    /// Write a JUnit XML report to this file, a test suite for each student.
+    /// Write a JUnit XML report to FILE, with one test suite per student.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
 }
 
-/// A part of a trial, graded.
+/// The grade for one seed set of a trial.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct Row {
+pub(crate) struct GradeRow {
     student: String,
     step: String,
     trial: String,
-    part: Part,
-    /// `passed`, `failed`, `no_answer`, `too_slow`, `not_run`, or what is wrong with the folder.
+    part: SeedSet,
+    /// `passed`, `failed`, `no_response`, `too_slow`, `not_run`, or a problem with the submission.
     state: &'static str,
     points: u32,
-    of: u32,
+    max_points: u32,
     seeds: u64,
     run: usize,
-    /// How many of those that were run failed: the first that does ends the part.
+    /// The number of failed runs: 0 or 1, because the first failure ends the seed set.
     failed: usize,
-    /// What it is about: a check, or what the run lacked.
+    /// The category of the failure: the check that failed, or what the run lacked.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    why: Option<String>,
+    message: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
-    /// The command that shows the run, from the student's folder.
+    /// The command that reproduces the run from the student's directory.
     #[serde(skip_serializing_if = "Option::is_none")]
-    again: Option<String>,
+    reproduce: Option<String>,
     /// Whether the program ran in a sandbox.
     sandboxed: bool,
 }
@@ -68,13 +68,13 @@ pub(crate) struct Row {
 struct Total<'a> {
     student: &'a str,
     points: u32,
-    of: u32,
+    max_points: u32,
 }
 
 impl<'a> Total<'a> {
-    fn of(student: &'a str, rows: &[Row]) -> Total<'a> {
-        let sum = |of: fn(&Row) -> u32| rows.iter().map(of).sum();
-        Total { student, points: sum(|row| row.points), of: sum(|row| row.of) }
+    fn from_rows(student: &'a str, rows: &[GradeRow]) -> Total<'a> {
+        let sum = |field: fn(&GradeRow) -> u32| rows.iter().map(field).sum();
+        Total { student, points: sum(|row| row.points), max_points: sum(|row| row.max_points) }
     }
 }
 
@@ -86,102 +86,113 @@ struct Summary {
     sandboxed: bool,
 }
 
-impl Row {
-    /// Fills in what the runs of a program showed: the points are for all seeds or for none.
-    pub(crate) fn graded(self, Tried { run, failed }: Tried, trial: &Trial, system: System, hint: Option<&str>) -> Row {
-        let Some(Failed { seed, reason, sentence }) = failed else {
-            let (state, points) = if run as u64 == self.seeds { ("passed", self.of) } else { ("not_run", 0) };
-            return Row { state, points, run, why: None, ..self };
+impl GradeRow {
+    /// Fills in the result of the runs. Points are awarded only if every seed passed.
+    pub(crate) fn with_result(
+        self,
+        SeedSetResult { run, failed }: SeedSetResult,
+        trial: &Trial,
+        system: System,
+        hint: Option<&str>,
+    ) -> GradeRow {
+        let Some(FailedRun { seed, reason, sentence }) = failed else {
+            let (state, points) = if run as u64 == self.seeds { ("passed", self.max_points) } else { ("not_run", 0) };
+            return GradeRow { state, points, run, message: None, ..self };
         };
-        Row {
-            state: if reason.is_about_time() { reason.name() } else { "failed" },
+        GradeRow {
+            state: if reason.is_timeout() { reason.name() } else { "failed" },
             run,
             failed: 1,
             reason: Some(reason.name()),
             seed: Some(seed),
-            why: Some(sentence),
+            message: Some(sentence),
             hint: hint.map(|hint| hint.trim().to_owned()),
-            again: Some(format!("{} --system {} --seed {seed} --timeline", trial.scenario, quoted(system.name()))),
+            reproduce: Some(format!(
+                "{} --system {} --seed {seed} --timeline",
+                trial.scenario,
+                shell_quote(system.name())
+            )),
             ..self
         }
     }
 
-    /// A row without points, for a program that could not be tried.
-    pub(crate) fn without(
-        step: &Step,
+    /// Creates a row without points, for a program that has not been run.
+    pub(crate) fn ungraded(
+        step: &CourseStep,
         trial: &Trial,
-        part: Part,
+        part: SeedSet,
         state: &'static str,
-        why: &str,
-        hand_in: &HandIn,
-    ) -> Row {
+        message: &str,
+        submission: &Submission,
+    ) -> GradeRow {
         let seeds = match part {
-            Part::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
-            Part::HeldOut => trial.held_out,
+            SeedSet::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
+            SeedSet::HeldOut => trial.held_out,
         };
-        Row {
-            student: hand_in.student.clone(),
+        GradeRow {
+            student: submission.student.clone(),
             step: step.name.clone(),
             trial: trial.name.clone(),
             part,
             state,
             points: 0,
-            of: trial.points,
+            max_points: trial.points,
             seeds,
             run: 0,
             failed: 0,
             reason: None,
             seed: None,
-            why: Some(why.to_owned()),
+            message: Some(message.to_owned()),
             hint: None,
-            again: None,
+            reproduce: None,
             sandboxed: true,
         }
     }
 
-    /// What a student may not see: which held-out seed it was, and what happened in its run.
-    fn hide(&mut self) {
-        if self.part == Part::HeldOut && self.run > 0 {
-            (self.seed, self.why, self.again) = (None, None, None);
+    /// Removes the seed and details of a held-out run, which students must not see.
+    fn redact(&mut self) {
+        if self.part == SeedSet::HeldOut && self.run > 0 {
+            (self.seed, self.message, self.reproduce) = (None, None, None);
         }
     }
 
     fn part(&self) -> &'static str {
         match self.part {
-            Part::Practice => "practice",
-            Part::HeldOut => "held out",
+            SeedSet::Practice => "practice",
+            SeedSet::HeldOut => "held out",
         }
     }
 
-    /// What became of it, for people.
-    fn told(&self) -> String {
+    /// Returns a one-line summary of the result.
+    fn summary(&self) -> String {
         match self.state {
             "passed" => format!("all {} seeds passed", self.seeds),
             "failed" => format!("failed in run {} of {}", self.run, self.seeds),
-            "no_answer" => "a node gave no answer in time".to_owned(),
-            "too_slow" => "a run took longer than it may".to_owned(),
-            "not_run" => "not run, since another gave no answer in time".to_owned(),
+            "no_response" => "a node did not respond in time".to_owned(),
+            "too_slow" => "a run exceeded the time limit".to_owned(),
+            "not_run" => "skipped after an earlier timeout".to_owned(),
             "not_handed_in" => "no program for this step".to_owned(),
-            "grader_ended" => "the process that graded it ended".to_owned(),
+            "grader_ended" => "the grader process exited".to_owned(),
             "does_not_start" => "the program does not start".to_owned(),
             other => format!("not graded: {}", other.replace('_', " ")),
         }
     }
 
-    /// What is behind it: why, the hint, and the command that shows it.
-    fn behind(&self) -> Vec<String> {
+    /// Returns the detail lines: the failure, the hint, and the command that reproduces it.
+    fn details(&self) -> Vec<String> {
         let reason = self.reason.map_or(String::new(), |reason| format!("{reason}: "));
         let seed = self.seed.map_or(String::new(), |seed| format!("seed {seed}, "));
-        let why = match &self.why {
-            Some(why) => Some(format!("{seed}{reason}{why}")),
+        let failure = match &self.message {
+            Some(failure) => Some(format!("{seed}{reason}{failure}")),
             None => self.reason.map(str::to_owned),
         };
         let hint = self.hint.as_ref().map(|hint| format!("Hint: {hint}"));
-        let again = self.again.as_ref().map(|again| format!("Again: {} run {again}", Program::NODES.name()));
-        why.filter(|why| !why.is_empty()).into_iter().chain(hint).chain(again).collect()
+        let reproduce =
+            self.reproduce.as_ref().map(|reproduce| format!("Reproduce: {} run {reproduce}", Program::NODES.name()));
+        failure.filter(|failure| !failure.is_empty()).into_iter().chain(hint).chain(reproduce).collect()
     }
 
-    /// The columns of a line of comma-separated values.
+    /// Returns the cells of the row's CSV record.
     fn cells(&self) -> [String; COLUMNS.len()] {
         [
             self.student.clone(),
@@ -190,159 +201,185 @@ impl Row {
             self.part().replace(' ', "_"),
             self.state.to_owned(),
             self.points.to_string(),
-            self.of.to_string(),
+            self.max_points.to_string(),
             self.seeds.to_string(),
             self.failed.to_string(),
             self.reason.unwrap_or_default().to_owned(),
             self.seed.map_or(String::new(), |seed| seed.to_string()),
-            self.why.clone().unwrap_or_default(),
+            self.message.clone().unwrap_or_default(),
             self.sandboxed.to_string(),
         ]
     }
 
-    /// The same, with whatever acts on a terminal written out.
-    fn plain_lines(&self) -> Vec<String> {
-        self.behind().iter().map(|line| visible(line).into_owned()).collect()
+    /// Returns the detail lines with terminal control characters escaped.
+    fn escaped_details(&self) -> Vec<String> {
+        self.details().iter().map(|line| escape_control_chars(line).into_owned()).collect()
     }
 }
 
-/// What holds for all rows.
-pub(crate) struct Setting {
-    /// Whether more is said of held-out seeds than what failed.
+/// The settings that apply to all rows.
+pub(crate) struct GradebookSettings {
+    /// Whether the details of held-out failures are shown.
     pub reveals: bool,
-    /// Whether they are run.
+    /// Whether the held-out seeds are run.
     pub has_held_out: bool,
     /// Whether programs run in a sandbox.
     pub is_sandboxed: bool,
-    /// The course's folder, from the root.
+    /// The absolute path of the course directory.
     pub course: PathBuf,
 }
 
-/// All rows, by student. Each is written as soon as it is entered: whatever happens next, it is there.
-pub(crate) struct Book<'a> {
-    outputs: &'a Outputs,
-    setting: Setting,
+/// The grades of all students. Each row is written as soon as it is recorded, so that a later failure does not lose it.
+pub(crate) struct Gradebook<'a> {
+    outputs: &'a GradeOutputArgs,
+    settings: GradebookSettings,
     terminal: &'a mut Terminal,
     /// The widths of the columns for steps and trials.
     widths: (usize, usize),
-    students: Vec<(String, Vec<Row>)>,
-    unwritten: Unwritten,
+    students: Vec<(String, Vec<GradeRow>)>,
+    write_errors: WriteErrors,
 }
 
-impl<'a> Book<'a> {
-    /// An empty one, for these steps.
+impl<'a> Gradebook<'a> {
+    /// Creates an empty gradebook for the given steps.
     pub(crate) fn new(
-        outputs: &'a Outputs,
-        setting: Setting,
-        ready: &[Ready],
+        outputs: &'a GradeOutputArgs,
+        settings: GradebookSettings,
+        steps: &[LoadedStep],
         terminal: &'a mut Terminal,
-    ) -> Result<Book<'a>, Failure> {
-        let step = ready.iter().map(|ready| ready.step.name.len()).max().unwrap_or(0);
-        let trials = ready.iter().flat_map(|ready| &ready.trials);
+    ) -> Result<Gradebook<'a>, CliError> {
+        let step = steps.iter().map(|steps| steps.step.name.len()).max().unwrap_or(0);
+        let trials = steps.iter().flat_map(|steps| &steps.trials);
         let widths = (step, trials.map(|(trial, _)| trial.name.len()).max().unwrap_or(0));
         if outputs.csv {
-            terminal.print(&record(COLUMNS.map(str::to_owned))?)?;
+            terminal.print(&csv_record(COLUMNS.map(str::to_owned))?)?;
         }
-        Ok(Book { outputs, setting, terminal, widths, students: Vec::new(), unwritten: Unwritten::default() })
+        Ok(Gradebook {
+            outputs,
+            settings,
+            terminal,
+            widths,
+            students: Vec::new(),
+            write_errors: WriteErrors::default(),
+        })
     }
 
-    /// A bar for what is being done.
-    pub(crate) fn progress(&self, length: u64, what: &str) -> ProgressBar {
-        self.terminal.progress(length, what)
+    /// Creates a progress bar.
+    pub(crate) fn progress(&self, length: u64, label: &str) -> ProgressBar {
+        self.terminal.progress(length, label)
     }
 
-    /// Turns to a student.
-    pub(crate) fn begin(&mut self, student: &str) {
+    /// Starts a student's section.
+    pub(crate) fn start_student(&mut self, student: &str) {
         self.students.push((student.to_owned(), Vec::new()));
     }
 
-    /// Enters and writes a row of the student.
-    pub(crate) fn enter(&mut self, mut row: Row) -> Result<(), Failure> {
-        row.sandboxed = self.setting.is_sandboxed;
-        // What the command names is found from the student's folder.
-        row.again = row.again.take().map(|again| format!("{}/{again}", self.setting.course.display()));
-        if !self.setting.reveals {
-            row.hide();
+    /// Records and prints a row for the current student.
+    pub(crate) fn add_row(&mut self, mut row: GradeRow) -> Result<(), CliError> {
+        row.sandboxed = self.settings.is_sandboxed;
+        // Make the scenario's path absolute, so that the command works from the student's directory.
+        row.reproduce = row.reproduce.take().map(|again| format!("{}/{again}", self.settings.course.display()));
+        if !self.settings.reveals {
+            row.redact();
         }
-        let (student, rows) = self.students.last_mut().expect("a student comes before the rows");
+        let (student, rows) = self.students.last_mut().expect("`start_student` is called first");
         if self.outputs.csv {
-            self.terminal.print(&record(row.cells())?)?;
+            self.terminal.print(&csv_record(row.cells())?)?;
         } else if self.terminal.json {
-            self.terminal.line(&json::line("trial", &row))?;
+            self.terminal.line(&json_lines::to_json_line("trial", &row))?;
         } else {
             let style = self.terminal.style;
             let mut text = String::new();
             if rows.is_empty() {
-                text.push_str(&format!("{}\n", style.paint(Tone::Strong, &visible(student))));
+                text.push_str(&format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(student))));
             }
-            let tone = if row.points == row.of { Tone::Good } else { Tone::Bad };
-            let (told, points) = (style.paint(tone, &row.told()), format!("{:>2} of {:<2}", row.points, row.of));
+            let tone = if row.points == row.max_points { Highlight::Good } else { Highlight::Bad };
+            let (summary, points) =
+                (style.paint(tone, &row.summary()), format!("{:>2} of {:<2}", row.points, row.max_points));
             let (step, trial) = self.widths;
-            text.push_str(&format!("  {:step$}  {:trial$}  {:8}  {points}  {told}\n", row.step, row.trial, row.part()));
-            let behind = row.behind();
-            // What is wrong with a folder is the same for each trial, and is said once.
-            if rows.last().is_none_or(|before| before.behind() != behind) {
-                behind.iter().for_each(|line| text.push_str(&format!("{}\n", hang("      ", &visible(line), 8))));
+            text.push_str(&format!(
+                "  {:step$}  {:trial$}  {:8}  {points}  {summary}\n",
+                row.step,
+                row.trial,
+                row.part()
+            ));
+            let details = row.details();
+            // A problem with a submission is the same for every trial, so print it only once.
+            if rows.last().is_none_or(|before| before.details() != details) {
+                for line in &details {
+                    // Never wrap the command, so that it can be pasted.
+                    let shown = match line.strip_prefix("Reproduce: ") {
+                        Some(command) => format!("      Reproduce:\n        {}", escape_control_chars(command)),
+                        None => wrap_with_prefix("      ", &escape_control_chars(line), 8),
+                    };
+                    text.push_str(&format!("{shown}\n"));
+                }
             }
-            self.terminal.print(&style.plain_text(&text))?;
+            self.terminal.print(&style.replace_unsupported_chars(&text))?;
         }
         rows.push(row);
         self.terminal.flush()
     }
 
-    /// The student has all rows.
-    pub(crate) fn end(&mut self) -> Result<(), Failure> {
-        let (student, rows) = self.students.last().expect("a student comes before the end");
-        let total = Total::of(student, rows);
+    /// Prints the current student's total and rewrites the report files.
+    pub(crate) fn finish_student(&mut self) -> Result<(), CliError> {
+        let (student, rows) = self.students.last().expect("`start_student` is called first");
+        let total = Total::from_rows(student, rows);
         if self.terminal.json && !self.outputs.csv {
-            self.terminal.line(&json::line("student", total))?;
+            self.terminal.line(&json_lines::to_json_line("student", total))?;
         } else if !self.outputs.csv {
-            let sum = format!("{}: {} of {} points", visible(student), total.points, total.of);
+            let sum = format!("{}: {} of {} points", escape_control_chars(student), total.points, total.max_points);
             let style = self.terminal.style;
-            self.terminal.print(&style.plain_text(&format!("{}\n\n", style.paint(Tone::Strong, &sum))))?;
+            self.terminal
+                .print(&style.replace_unsupported_chars(&format!("{}\n\n", style.paint(Highlight::Strong, &sum))))?;
         }
-        let files = [(&self.outputs.gradescope, gradescope as fn(&Book) -> String), (&self.outputs.junit, junit)];
+        let files = [(&self.outputs.gradescope, gradescope as fn(&Gradebook) -> String), (&self.outputs.junit, junit)];
         for (path, text) in files.into_iter().filter_map(|(path, text)| Some((path.as_ref()?, text))) {
-            let written = write_whole(path, text(self)).map_err(Failure::from);
-            self.unwritten.attempt(written, "name another file")?;
+            let written = write_atomic(path, text(self)).map_err(CliError::from);
+            self.write_errors.warn_on_error(written, "choose a different file")?;
         }
         Ok(())
     }
 
-    /// All students have theirs: 0 if every program has all points, else 1.
-    pub(crate) fn close(self) -> Result<Exit, Failure> {
-        let Setting { has_held_out, is_sandboxed, .. } = self.setting;
-        let has_all = |rows: &[Row]| rows.iter().all(|row| row.points == row.of);
-        let complete = self.students.iter().filter(|(_, rows)| has_all(rows)).count();
+    /// Prints the summary. The exit code is 0 if every student has full marks, and 1 otherwise.
+    pub(crate) fn finish(self) -> Result<CommandStatus, CliError> {
+        let GradebookSettings { has_held_out, is_sandboxed, .. } = self.settings;
+        let has_full_marks = |rows: &[GradeRow]| rows.iter().all(|row| row.points == row.max_points);
+        let complete = self.students.iter().filter(|(_, rows)| has_full_marks(rows)).count();
         let students = self.students.len();
         if self.terminal.json && !self.outputs.csv {
             let summary = Summary { students, complete, held_out: has_held_out, sandboxed: is_sandboxed };
-            self.terminal.line(&json::line("course", summary))?;
+            self.terminal.line(&json_lines::to_json_line("course", summary))?;
         } else if !self.outputs.csv {
             if !has_held_out {
-                let why = "Only the practice seeds were run: the held-out ones need the salt (--salt-file).";
-                self.terminal.line(&hang("", why, 0))?;
+                let note = "Only the practice seeds were run. The held-out seeds require a salt (--salt-file).";
+                self.terminal.line(&wrap_with_prefix("", note, 0))?;
             }
             if !is_sandboxed {
-                let why = "The programs ran without a sandbox: these points may be forged (docs/COURSE.md).";
-                self.terminal.line(&hang("", why, 0))?;
+                let note =
+                    "The programs ran without a sandbox, so they could have forged these points (see docs/COURSE.md).";
+                self.terminal.line(&wrap_with_prefix("", note, 0))?;
             }
         }
-        Ok(self.unwritten.exit(if complete == students { Exit::Expected } else { Exit::Violation }))
+        Ok(self.write_errors.status(if complete == students {
+            CommandStatus::Expected
+        } else {
+            CommandStatus::Violation
+        }))
     }
 }
 
-impl Outputs {
-    /// Whether they can hold the results of so many students.
-    pub(crate) fn fit(&self, students: usize) -> Result<(), Failure> {
+impl GradeOutputArgs {
+    /// Checks that the selected outputs support this number of students.
+    pub(crate) fn check_student_count(&self, students: usize) -> Result<(), CliError> {
         if self.gradescope.is_some() && students != 1 {
-            return Err(Failure::Usage(format!("--gradescope is for one program, and {students} were handed in")));
+            return Err(CliError::Usage(format!("--gradescope requires exactly one submission, found {students}")));
         }
         Ok(())
     }
 }
 
-/// The columns of comma-separated values.
+/// The CSV columns.
 const COLUMNS: [&str; 13] = [
     "student",
     "step",
@@ -350,56 +387,56 @@ const COLUMNS: [&str; 13] = [
     "part",
     "state",
     "points",
-    "of",
+    "max_points",
     "seeds",
     "failed",
     "reason",
     "seed",
-    "why",
+    "message",
     "sandboxed",
 ];
 
-/// A line of comma-separated values.
-fn record(cells: [String; COLUMNS.len()]) -> Result<String, Failure> {
-    let failed = |error: &dyn std::fmt::Display| Failure::Harness(error.to_string());
+/// Formats one CSV record.
+fn csv_record(cells: [String; COLUMNS.len()]) -> Result<String, CliError> {
+    let failed = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
     let mut writer = csv::Writer::from_writer(Vec::new());
-    writer.write_record(cells.map(|text| spreadsheet_cell(&text))).map_err(|error| failed(&error))?;
+    writer.write_record(cells.map(|text| escape_spreadsheet_cell(&text))).map_err(|error| failed(&error))?;
     let bytes = writer.into_inner().map_err(|error| failed(&error))?;
     String::from_utf8(bytes).map_err(|error| failed(&error))
 }
 
-/// The form that Gradescope's autograders write. Of held-out seeds students see the points once the assignment is over.
-fn gradescope(book: &Book) -> String {
-    let test = |row: &Row| -> Value {
-        let output: Vec<String> = std::iter::once(row.told()).chain(row.plain_lines()).collect();
+/// Formats the results for a Gradescope autograder. Students see the points for held-out seeds after the due date.
+fn gradescope(gradebook: &Gradebook) -> String {
+    let test = |row: &GradeRow| -> Value {
+        let output: Vec<String> = std::iter::once(row.summary()).chain(row.escaped_details()).collect();
         json!({
             "name": format!("{}: {} ({})", row.step, row.trial, row.part()),
             "score": row.points,
-            "max_score": row.of,
-            "status": if row.points == row.of { "passed" } else { "failed" },
+            "max_score": row.max_points,
+            "status": if row.points == row.max_points { "passed" } else { "failed" },
             "output": output.join("\n"),
-            "visibility": if row.part == Part::Practice { "visible" } else { "after_due_date" },
+            "visibility": if row.part == SeedSet::Practice { "visible" } else { "after_due_date" },
         })
     };
-    let tests: Vec<Value> = book.students.iter().flat_map(|(_, rows)| rows).map(test).collect();
+    let tests: Vec<Value> = gradebook.students.iter().flat_map(|(_, rows)| rows).map(test).collect();
     // Students do not see the extra data.
-    let results = json!({ "tests": tests, "extra_data": { "sandboxed": book.setting.is_sandboxed } });
-    format!("{}\n", serde_json::to_string_pretty(&results).expect("a value is JSON"))
+    let results = json!({ "tests": tests, "extra_data": { "sandboxed": gradebook.settings.is_sandboxed } });
+    format!("{}\n", serde_json::to_string_pretty(&results).expect("JSON values serialize"))
 }
 
-fn junit(book: &Book) -> String {
+fn junit(gradebook: &Gradebook) -> String {
     let mut report = Report::new("schism course");
-    for (student, rows) in &book.students {
-        let mut suite = TestSuite::new(visible(student).into_owned());
-        suite.add_property(("sandboxed", book.setting.is_sandboxed.to_string().as_str()));
+    for (student, rows) in &gradebook.students {
+        let mut suite = TestSuite::new(escape_control_chars(student).into_owned());
+        suite.add_property(("sandboxed", gradebook.settings.is_sandboxed.to_string().as_str()));
         for row in rows {
             let status = match row.state {
                 "passed" => TestCaseStatus::success(),
                 "not_run" => TestCaseStatus::skipped(),
                 _ => {
                     let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-                    status.set_message(row.told()).set_type(row.reason.unwrap_or(row.state));
-                    status.set_description(row.plain_lines().join("\n"));
+                    status.set_message(row.summary()).set_type(row.reason.unwrap_or(row.state));
+                    status.set_description(row.escaped_details().join("\n"));
                     status
                 }
             };
@@ -409,5 +446,5 @@ fn junit(book: &Book) -> String {
         }
         report.add_test_suite(suite);
     }
-    report.to_string().expect("the report is made of text")
+    report.to_string().expect("the report serializes to XML")
 }

@@ -1,19 +1,19 @@
-//! The grader of one student: a process of its own, so that whatever becomes of it, the others have their grades. Where there can
-//! be one it is in a sandbox, and each process of the student's nodes in a cell of its own there.
+//! The grader process of one student. Running it separately keeps a crash from affecting other students' grades. Where
+//! possible it runs in a sandbox, in which each node process is isolated further.
 //!
-//! On its standard input it gets a [`Place`] and then [`Order`]s, as a [`Worker`]. It learns the seeds, and
-//! never the salt.
+//! The grader is a [`WorkerProcess`] that reads a [`GraderSetup`] and then [`GraderRequest`]s from standard input. It
+//! receives the seeds, but never the salt.
 
-use crate::cluster::child::patience;
-use crate::course::grade::{Tried, try_seed};
+use crate::cluster::child::response_timeout;
+use crate::course::grade::{SeedSetResult, run_seed};
 use schism::host::lock;
 use schism::run::System;
 use schism::scenario::Scenario;
-use schism::sweep::worker::{self, Worker, WorkerError};
+use schism::sweep::worker::{self, WorkerError, WorkerProcess};
 #[cfg(target_os = "linux")]
-use schism_cli::bound_memory;
+use schism_cli::limit_memory;
 use schism_cli::warn::warn;
-use schism_cli::{Exit, Failure, ready};
+use schism_cli::{CliError, CommandStatus, ensure_starts};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,224 +24,232 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// The hidden command that is a grader.
-pub(crate) const GRADER: &str = "course-grader";
-/// The hidden command with which the process of a node begins in a sandbox.
+/// The hidden subcommand that runs a grader.
+pub(crate) const GRADER_SUBCOMMAND: &str = "course-grader";
+/// The hidden subcommand that starts a node process in the sandbox.
 #[cfg(target_os = "linux")]
-pub(crate) const CELL: &str = "course-cell";
-/// The most memory that a grader may map for each run that it holds at once, in MiB.
+pub(crate) const CELL_SUBCOMMAND: &str = "course-cell";
+/// The maximum memory that a grader may map per concurrent run, in MiB.
 #[cfg(target_os = "linux")]
-const MEMORY_MB: u64 = 4096;
-/// How long a grader may take for its own work, beside the time that its programs are given.
-const OWN_WORK: Duration = Duration::from_secs(120);
-/// The variables that a sandbox lets in: the others are the teacher's.
+const MAX_MEMORY_MB: u64 = 4096;
+/// The time allowed for the grader's own work, in addition to the programs' time limits.
+const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// The environment variables that are passed into the sandbox. All others stay private to the teacher.
 #[cfg(target_os = "linux")]
-const VARIABLES: [&str; 8] =
-    ["JAVA_HOME", "LANG", "LC_ALL", "LD_LIBRARY_PATH", "PATH", "SCHISM_LOG", "SCHISM_NODES_PATIENCE", "TZ"];
+const ALLOWED_ENV_VARS: [&str; 8] =
+    ["JAVA_HOME", "LANG", "LC_ALL", "LD_LIBRARY_PATH", "PATH", "SCHISM_LOG", "SCHISM_NODES_TIMEOUT", "TZ"];
 
-/// The first thing that a grader is told.
+/// The first message that a grader receives.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Place {
-    /// The folder that was handed in; none only to try whether there can be a sandbox.
-    pub hand_in: Option<PathBuf>,
-    /// What programs must not see.
+pub(crate) struct GraderSetup {
+    /// The submission's directory, or `None` when only probing for sandbox support.
+    pub submission: Option<PathBuf>,
+    /// The paths to hide from the programs.
     pub hidden: Vec<PathBuf>,
-    /// The teacher's home.
+    /// The teacher's home directory.
     pub home: Option<PathBuf>,
-    /// Whether it is to be a sandbox.
-    pub is_sandbox: bool,
-    /// How many runs it holds at once.
+    /// Whether to enter a sandbox.
+    pub use_sandbox: bool,
+    /// The number of concurrent runs.
     pub jobs: usize,
 }
 
-/// What it is to do.
+/// A request to a grader.
 #[derive(Serialize, Deserialize)]
-enum Order {
-    /// Say whether this program starts.
-    Start { system: String },
-    /// Run it with these seeds, up to the first that fails.
-    Try { system: String, scenario: String, seeds: Vec<u64>, limit: Duration },
+enum GraderRequest {
+    /// Checks whether the program starts.
+    CheckStart { system: String },
+    /// Runs the program with the given seeds, stopping at the first failure.
+    RunSeeds { system: String, scenario: String, seeds: Vec<u64>, limit: Duration },
 }
 
-/// The reply to a [`Place`] and to [`Order::Start`]: whether the grader is ready or the program starts, or why not.
-type Ready = Result<(), String>;
-/// A reply to [`Order::Try`]: `None` after each seed, then what the seeds showed, or why the scenario cannot be run.
-type Progress = Option<Result<Tried, String>>;
+/// The response to the setup message and to a start check: success, or the reason for the failure.
+type StartResponse = Result<(), String>;
+/// A response while seeds are run: `None` after each seed, and then the result or the reason that the scenario cannot
+/// be run.
+type Progress = Option<Result<SeedSetResult, String>>;
 
-/// A grader, seen from outside. It ends when this is dropped, with all that it has started.
+/// A handle to a grader process. Dropping it terminates the process and its descendants.
 pub(crate) struct Grader {
-    worker: Worker,
+    worker: WorkerProcess,
     /// The wall-clock time that one run may take.
     limit: Duration,
 }
 
-/// A grader that gives no answer any more: the name of the state, and why.
-pub(crate) type Lost = (&'static str, String);
+/// A grader failure: the state to report, and a description.
+pub(crate) type GraderFailure = (&'static str, String);
 
 impl Grader {
-    /// Starts one.
+    /// Starts a grader process.
     ///
     /// # Errors
-    /// Why there can be none here.
-    pub(crate) fn start(place: &Place, limit: Duration) -> Result<Grader, Lost> {
-        let command = command(place.is_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
-        let worker = Worker::spawn(command, |line| warn(line.trim_end()));
+    /// Returns an error if the process cannot be started or cannot enter the submission.
+    pub(crate) fn start(setup: &GraderSetup, limit: Duration) -> Result<Grader, GraderFailure> {
+        let command = command(setup.use_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
+        let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end()));
         let mut grader = Grader { worker: worker.map_err(|error| ("grader_ended", error.to_string()))?, limit };
-        grader.worker.send(place);
-        grader.receive::<Ready>()?.map_err(|why| ("unreadable", why))?;
+        grader.worker.send(setup);
+        grader.receive::<StartResponse>()?.map_err(|reason| ("unreadable", reason))?;
         Ok(grader)
     }
 
-    /// Whether a program starts; if not, why.
-    pub(crate) fn starts(&mut self, system: System) -> Result<Ready, Lost> {
-        self.worker.send(&Order::Start { system: system.name().to_owned() });
+    /// Checks whether a program starts.
+    pub(crate) fn check_starts(&mut self, system: System) -> Result<StartResponse, GraderFailure> {
+        self.worker.send(&GraderRequest::CheckStart { system: system.name().to_owned() });
         self.receive()
     }
 
-    /// Runs a program with these seeds, up to the first that fails; `each` is called after each.
-    pub(crate) fn try_seeds(
+    /// Runs a program with the given seeds, stopping at the first failure. Calls `on_seed_done` after each seed.
+    pub(crate) fn run_seeds(
         &mut self,
         system: System,
         scenario: &Scenario,
         seeds: &[u64],
-        each: impl Fn(),
-    ) -> Result<Result<Tried, String>, Lost> {
+        on_seed_done: impl Fn(),
+    ) -> Result<Result<SeedSetResult, String>, GraderFailure> {
         let (system, scenario) = (system.name().to_owned(), scenario.to_toml());
-        self.worker.send(&Order::Try { system, scenario, seeds: seeds.to_vec(), limit: self.limit });
+        self.worker.send(&GraderRequest::RunSeeds { system, scenario, seeds: seeds.to_vec(), limit: self.limit });
         loop {
             match self.receive::<Progress>()? {
-                Some(tried) => return Ok(tried),
-                None => each(),
+                Some(result) => return Ok(result),
+                None => on_seed_done(),
             }
         }
     }
 
-    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, Lost> {
-        // A run, and then one node of it once more.
-        let timeout = 2 * (self.limit + patience().map_err(|why| ("grader_ended", why))?) + OWN_WORK;
+    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, GraderFailure> {
+        // Allow for a run and for the replay of one of its nodes.
+        let timeout =
+            2 * (self.limit + response_timeout().map_err(|reason| ("grader_ended", reason))?) + OVERHEAD_TIMEOUT;
         self.worker.receive(timeout).map_err(|error| match error {
             WorkerError::TimedOut => {
-                ("too_slow", format!("its grader said nothing for {} s, and was ended", timeout.as_secs()))
+                ("too_slow", format!("the grader did not respond for {} s and was terminated", timeout.as_secs()))
             }
             _ => {
                 // Students read this, so it omits the standard error, which may describe a held-out seed.
                 let (status, _) = self.worker.kill();
-                ("grader_ended", format!("the process that graded it ended ({status}): was there too much to keep?"))
+                ("grader_ended", format!("the grader process exited ({status}); it may have run out of memory"))
             }
         })
     }
 }
 
-/// Whether programs can be run in a sandbox here; if not, why.
-pub(crate) fn has_sandbox() -> Result<(), String> {
-    let worker = Worker::spawn(command(true).map_err(|error| error.to_string())?, |_| ());
-    let mut worker = worker.map_err(|error| format!("it needs `setpriv` (of util-linux), and {error}"))?;
-    worker.send(&Place { is_sandbox: true, jobs: 1, ..Place::default() });
-    match worker.receive::<Ready>(OWN_WORK) {
-        Ok(ready) => ready.map_err(|why| format!("{why} {}", worker.kill().1).trim().to_owned()),
-        Err(_) => Err(refused(&worker.kill().1)),
+/// Checks whether a sandbox can be created on this machine, and returns the reason if not.
+pub(crate) fn check_sandbox() -> Result<(), String> {
+    let worker = WorkerProcess::spawn(command(true).map_err(|error| error.to_string())?, |_| ());
+    let mut worker = worker.map_err(|error| format!("cannot run `setpriv` (from util-linux): {error}"))?;
+    worker.send(&GraderSetup { use_sandbox: true, jobs: 1, ..GraderSetup::default() });
+    match worker.receive::<StartResponse>(OVERHEAD_TIMEOUT) {
+        Ok(ready) => ready.map_err(|reason| format!("{reason} {}", worker.kill().1).trim().to_owned()),
+        Err(_) => Err(explain_sandbox_error(&worker.kill().1)),
     }
 }
 
 #[cfg(target_os = "linux")]
-fn refused(complaint: &str) -> String {
-    schism::host::namespaces::restricted(complaint)
+fn explain_sandbox_error(stderr: &str) -> String {
+    schism::host::namespaces::restriction_message(stderr)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn refused(complaint: &str) -> String {
-    complaint.to_owned()
+fn explain_sandbox_error(stderr: &str) -> String {
+    stderr.to_owned()
 }
 
-/// The command that starts a grader.
-fn command(is_sandbox: bool) -> io::Result<Command> {
+/// Builds the command that starts a grader.
+fn command(use_sandbox: bool) -> io::Result<Command> {
     let program = std::env::current_exe()?;
-    if !is_sandbox {
+    if !use_sandbox {
         let mut command = Command::new(program);
-        command.arg(GRADER);
+        command.arg(GRADER_SUBCOMMAND);
         return Ok(command);
     }
     #[cfg(target_os = "linux")]
     {
-        let mut command = crate::sandbox::grader(&program, GRADER);
+        let mut command = crate::sandbox::grader_command(&program, GRADER_SUBCOMMAND);
         command.env_clear().env("HOME", "/tmp");
-        command.envs(VARIABLES.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+        command.envs(ALLOWED_ENV_VARS.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
         Ok(command)
     }
     #[cfg(not(target_os = "linux"))]
-    Err(io::Error::other("it takes Linux"))
+    Err(io::Error::other("the sandbox requires Linux"))
 }
 
-/// Is a grader, until its input ends.
-pub(crate) fn serve() -> Result<Exit, Failure> {
-    let place: Place = worker::read_setup().map_err(Failure::input)?;
-    let entered: Ready = enter(&place).map_err(|error| error.to_string());
-    worker::reply(&entered)?;
+/// Runs as a grader until standard input is closed.
+pub(crate) fn serve() -> Result<CommandStatus, CliError> {
+    let setup: GraderSetup = worker::read_setup().map_err(CliError::input)?;
+    let entered: StartResponse = enter(&setup).map_err(|error| error.to_string());
+    worker::send_reply(&entered)?;
     if entered.is_err() {
-        return Ok(Exit::Expected);
+        return Ok(CommandStatus::Expected);
     }
-    for order in worker::requests() {
-        match order.map_err(Failure::input)? {
-            Order::Start { system } => {
-                let starts: Ready = System::named(&system)
-                    .map_err(Failure::input)
-                    .and_then(ready)
+    for request in worker::read_requests() {
+        match request.map_err(CliError::input)? {
+            GraderRequest::CheckStart { system } => {
+                let starts: StartResponse = System::from_trusted_name(&system)
+                    .map_err(CliError::input)
+                    .and_then(ensure_starts)
                     .map(drop)
-                    .map_err(Failure::into_text);
-                worker::reply(&starts)?;
+                    .map_err(CliError::into_text);
+                worker::send_reply(&starts)?;
             }
-            Order::Try { system, scenario, seeds, limit } => {
-                let system = System::named(&system).map_err(Failure::input)?;
+            GraderRequest::RunSeeds { system, scenario, seeds, limit } => {
+                let system = System::from_trusted_name(&system).map_err(CliError::input)?;
                 let scenario = Scenario::parse("the scenario of a trial", &scenario)?;
-                worker::reply(&Some(try_seeds(&scenario, system, &seeds, limit, place.jobs)))?;
+                worker::send_reply(&Some(run_seeds(&scenario, system, &seeds, limit, setup.jobs)))?;
             }
         }
     }
-    Ok(Exit::Expected)
+    Ok(CommandStatus::Expected)
 }
 
-/// Enters the folder, or the sandbox with it.
-fn enter(place: &Place) -> io::Result<()> {
-    if !place.is_sandbox {
-        return place.hand_in.as_ref().map_or(Ok(()), std::env::set_current_dir);
+/// Enters the submission's directory, inside a sandbox if one was requested.
+fn enter(setup: &GraderSetup) -> io::Result<()> {
+    if !setup.use_sandbox {
+        return setup.submission.as_ref().map_or(Ok(()), std::env::set_current_dir);
     }
     #[cfg(target_os = "linux")]
     {
-        use crate::cluster::process_group::{Launcher, launch_by};
-        use crate::sandbox::{View, spawn};
+        use crate::cluster::process_group::{Launcher, set_launcher};
+        use crate::sandbox::{FileSystemView, spawn};
         let path = std::env::var_os("PATH").map_or_else(Vec::new, |path| std::env::split_paths(&path).collect());
-        View { hand_in: place.hand_in.as_deref(), path, home: place.home.clone(), hidden: &place.hidden }.enter()?;
-        bound_memory(Some(MEMORY_MB * place.jobs as u64)).map_err(|error| io::Error::other(error.into_text()))?;
-        let words = [crate::sandbox::SELF, CELL].map(str::to_owned).to_vec();
-        let tried = spawn(std::process::Command::new(&words[0]).arg(&words[1]))?.wait()?;
-        launch_by(Launcher { words, spawn });
-        if !tried.success() {
-            return Err(io::Error::other("no process can be shut in:"));
+        FileSystemView {
+            submission: setup.submission.as_deref(),
+            path,
+            home: setup.home.clone(),
+            hidden: &setup.hidden,
+        }
+        .enter()?;
+        limit_memory(Some(MAX_MEMORY_MB * setup.jobs as u64)).map_err(|error| io::Error::other(error.into_text()))?;
+        let prefix = [crate::sandbox::SELF_EXE, CELL_SUBCOMMAND].map(str::to_owned).to_vec();
+        let probe = spawn(std::process::Command::new(&prefix[0]).arg(&prefix[1]))?.wait()?;
+        set_launcher(Launcher { prefix, spawn });
+        if !probe.success() {
+            return Err(io::Error::other("cannot start an isolated process:"));
         }
     }
     Ok(())
 }
 
-/// Runs the seeds in their order, several at once, up to the first that fails: no later one earns points. What had been begun
-/// beside it is forgotten, so that the result does not depend on how many ran at once.
-fn try_seeds(
+/// Runs the seeds in order and concurrently, stopping at the first failure, because later seeds earn no points. Results
+/// of later seeds that had already started are discarded, so the outcome does not depend on `jobs`.
+fn run_seeds(
     scenario: &Scenario,
     system: System,
     seeds: &[u64],
     limit: Duration,
     jobs: usize,
-) -> Result<Tried, String> {
-    let (next, is_over, done) = (AtomicUsize::new(0), AtomicBool::new(false), Mutex::new(BTreeMap::new()));
+) -> Result<SeedSetResult, String> {
+    let (next, has_failed, done) = (AtomicUsize::new(0), AtomicBool::new(false), Mutex::new(BTreeMap::new()));
     let work = || {
-        while !is_over.load(Ordering::Relaxed) {
-            let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(seed) = seeds.get(at) else { return };
-            let begun = Instant::now();
-            let tried = try_seed(scenario, system, *seed, &|| begun.elapsed() < limit);
-            is_over.fetch_or(tried.as_ref().map_or(true, Option::is_some), Ordering::Relaxed);
-            lock(&done).insert(at, tried);
-            // Whoever does not listen any more has ended this process.
-            let _ = worker::reply(&Progress::None);
+        while !has_failed.load(Ordering::Relaxed) {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some(seed) = seeds.get(index) else { return };
+            let started = Instant::now();
+            let outcome = run_seed(scenario, system, *seed, &|| started.elapsed() < limit);
+            has_failed.fetch_or(outcome.as_ref().map_or(true, Option::is_some), Ordering::Relaxed);
+            lock(&done).insert(index, outcome);
+            // If the parent has stopped reading, it is about to terminate this process.
+            let _ = worker::send_reply(&Progress::None);
         }
     };
     std::thread::scope(|scope| (0..jobs.min(seeds.len())).for_each(|_| drop(scope.spawn(work))));
@@ -249,8 +257,8 @@ fn try_seeds(
     for result in std::mem::take(&mut *lock(&done)).into_values() {
         run += 1;
         if let Some(failed) = result.map_err(|error| error.to_string())? {
-            return Ok(Tried { run, failed: Some(failed) });
+            return Ok(SeedSetResult { run, failed: Some(failed) });
         }
     }
-    Ok(Tried { run, failed: None })
+    Ok(SeedSetResult { run, failed: None })
 }

@@ -1,29 +1,30 @@
-//! What this crate adds to the command line.
+//! The subcommands that this crate adds to the command line.
 
 mod course;
 mod gradebook;
 pub(crate) mod grader;
-mod hand_in;
 mod salt;
+mod submission;
 
 use clap::Subcommand;
-use schism_cli::{Exit, Failure, More, Terminal};
+use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
-/// The commands of this crate.
+/// The subcommands of this crate.
 #[derive(Subcommand)]
-pub(crate) enum Commands {
-    /// Show a course in which such programs are built step by step, and grade what was handed in.
+pub(crate) enum NodesCommand {
+    /// Show the course on writing distributed nodes, or grade submissions.
+    #[command(after_help = "Example:\n  schism-nodes course list")]
     Course(course::CourseArgs),
-    /// Grade one student's program; started by `course grade` itself.
+    /// Grade one student's program (started internally by `course grade`).
     #[command(hide = true)]
     CourseGrader,
 }
 
-impl More for Commands {
-    fn run(self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl CliExtension for NodesCommand {
+    fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
-            Commands::Course(course) => course.run(terminal),
-            Commands::CourseGrader => grader::serve(),
+            NodesCommand::Course(course) => course.run(terminal),
+            NodesCommand::CourseGrader => grader::serve(),
         }
     }
 }

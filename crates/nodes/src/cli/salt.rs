@@ -1,66 +1,68 @@
-//! The salt of a course's held-out seeds: read once, and then nowhere to be found.
+//! Reads the secret salt of a course's held-out seeds and hides it from graded programs.
 
-use crate::cluster::process_group::SALT;
-use schism_cli::Failure;
+use crate::cluster::process_group::SALT_VAR;
+use schism_cli::CliError;
 use std::ffi::OsStr;
 use std::path::Path;
 
-/// The value of the variable, or the name of the file, that stands for standard input.
-const INPUT: &str = "-";
-/// The longest salt, in bytes: one that a pipe holds.
-const LONGEST: usize = 1024;
+/// The variable value or file name that denotes standard input.
+const STDIN_NAME: &str = "-";
+/// The maximum length of a salt, in bytes. It must fit in a pipe buffer.
+const MAX_SALT_BYTES: usize = 1024;
 
-/// The salt, if there is one: the first line of this file, or of standard input, or the variable's value.
+/// Returns the salt, if any: the first line of `file`, of standard input or of the environment variable.
 ///
-/// Everybody of the same user can read in `/proc` with what variables a process has begun, and what its standard input is. So a
-/// process that got the salt in one of these ways begins anew, without the variable, and with a pipe that it empties. A
-/// descriptor that the file's name stands for is closed.
-pub(crate) fn salt(file: Option<&Path>) -> Result<Option<String>, Failure> {
-    let salt = read(file)?;
+/// Any process of the same user can read this process's initial environment and standard input through `/proc`. If the
+/// salt came from either, the process therefore re-executes itself without the salt in its environment and reads it
+/// from a pipe instead. If `file` names an open file descriptor, that descriptor is closed.
+pub(crate) fn load_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
+    let salt = read_salt(file)?;
     #[cfg(target_os = "linux")]
     file.into_iter().for_each(crate::sandbox::descriptors::close_named);
     Ok(salt)
 }
 
-fn read(file: Option<&Path>) -> Result<Option<String>, Failure> {
-    let variable = std::env::var_os(SALT);
-    if variable.as_deref() == Some(OsStr::new(INPUT)) {
+fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
+    let variable = std::env::var_os(SALT_VAR);
+    if variable.as_deref() == Some(OsStr::new(STDIN_NAME)) {
         let text = std::io::read_to_string(std::io::stdin())?;
-        return if text.is_empty() { Ok(None) } else { checked(&text, SALT).map(Some) };
+        return if text.is_empty() { Ok(None) } else { parse_salt(&text, SALT_VAR).map(Some) };
     }
     let salt = match (file, &variable) {
         (None, None) => None,
         (None, Some(text)) => {
-            let text = text.to_str().ok_or_else(|| Failure::Usage(format!("{SALT} is not text")))?;
-            Some(checked(text, SALT)?)
+            let text = text.to_str().ok_or_else(|| CliError::Usage(format!("{SALT_VAR} is not valid UTF-8")))?;
+            Some(parse_salt(text, SALT_VAR)?)
         }
-        (Some(path), _) if path == Path::new(INPUT) => {
-            Some(checked(&std::io::read_to_string(std::io::stdin())?, INPUT)?)
+        (Some(path), _) if path == Path::new(STDIN_NAME) => {
+            Some(parse_salt(&std::io::read_to_string(std::io::stdin())?, STDIN_NAME)?)
         }
         (Some(path), _) => {
-            let refused = |error| Failure::input(format!("{}: {error}", path.display()));
-            Some(checked(&std::fs::read_to_string(path).map_err(refused)?, &path.display().to_string())?)
+            let to_failure = |error| CliError::input(format!("cannot read {}: {error}", path.display()));
+            Some(parse_salt(&std::fs::read_to_string(path).map_err(to_failure)?, &path.display().to_string())?)
         }
     };
-    if variable.is_some() || file == Some(Path::new(INPUT)) {
-        anew(salt.as_deref().unwrap_or_default())?;
+    if variable.is_some() || file == Some(Path::new(STDIN_NAME)) {
+        reexec(salt.as_deref().unwrap_or_default())?;
     }
     Ok(salt)
 }
 
-fn checked(text: &str, place: &str) -> Result<String, Failure> {
+fn parse_salt(text: &str, source: &str) -> Result<String, CliError> {
     let salt = text.lines().next().unwrap_or_default().trim();
-    let refused = |why: String| Err(Failure::Usage(format!("{place}: {why}")));
+    let to_failure = |reason: String| Err(CliError::Usage(format!("{source}: {reason}")));
     match salt.len() {
-        0..8 => refused("a salt of fewer than 8 characters is guessed; `openssl rand -hex 16` makes one".to_owned()),
-        8..=LONGEST => Ok(salt.to_owned()),
-        _ => refused(format!("a salt has at most {LONGEST} bytes")),
+        0..8 => to_failure(
+            "a salt of fewer than 8 characters is easy to guess; generate one with `openssl rand -hex 16`".to_owned(),
+        ),
+        8..=MAX_SALT_BYTES => Ok(salt.to_owned()),
+        _ => to_failure(format!("the salt must be at most {MAX_SALT_BYTES} bytes long")),
     }
 }
 
-/// Begins this process anew, with the same arguments, and hands it the salt through a pipe. Returns only if that fails.
+/// Re-executes this process with the same arguments, passing the salt through a pipe. Returns only on failure.
 #[cfg(unix)]
-fn anew(salt: &str) -> Result<(), Failure> {
+fn reexec(salt: &str) -> Result<(), CliError> {
     use std::io::Write;
     use std::os::unix::process::CommandExt;
     let (reader, mut writer) = std::io::pipe()?;
@@ -68,12 +70,12 @@ fn anew(salt: &str) -> Result<(), Failure> {
     drop(writer);
     let mut arguments = std::env::args_os();
     let mut command = std::process::Command::new(std::env::current_exe()?);
-    command.arg0(arguments.next().unwrap_or_default()).args(arguments).env(SALT, INPUT).stdin(reader);
+    command.arg0(arguments.next().unwrap_or_default()).args(arguments).env(SALT_VAR, STDIN_NAME).stdin(reader);
     Err(command.exec().into())
 }
 
-/// Elsewhere a process cannot begin anew.
+/// Does nothing: `exec` is only available on Unix.
 #[cfg(not(unix))]
-fn anew(_salt: &str) -> Result<(), Failure> {
+fn reexec(_salt: &str) -> Result<(), CliError> {
     Ok(())
 }

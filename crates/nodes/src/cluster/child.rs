@@ -1,13 +1,13 @@
-//! The process of one node: it is given a line, and answers with lines, the last of which says that it is done.
+//! A lockstep node process. It receives each event as one line and responds with lines that end in a `done` marker.
 //!
-//! In between the simulator waits, and simulated time stands still. How long it waits in real time is bounded, by a
-//! thread that kills the process. What then happened depends on the machine, so it is no verdict: it ends the run.
+//! Simulated time is frozen while the simulator waits for the response. A watchdog thread kills the process after a
+//! wall-clock timeout. Because a timeout depends on the machine, it aborts the run instead of producing a verdict.
 
-use super::answer::{self, Answer};
+use super::output::{self, NodeOutput};
 use super::pipe::Pipe;
 use super::process_group::ProcessGroup;
-use super::stderr::StandardError;
-use super::{Broken, Wrong};
+use super::stderr::StderrCapture;
+use super::{EnvironmentError, NodeError};
 use schism::host::lock;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{ChildStdin, ChildStdout};
@@ -16,209 +16,218 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The longest line that a node may write, in bytes.
-pub(crate) const LINE_BYTES: usize = 4 << 20;
-/// The most lines with which a node may answer one event.
-pub(crate) const LINES: usize = 10_000;
-/// The most bytes with which a node may answer one event.
-const ANSWER_BYTES: usize = 64 << 20;
-/// How often the watch looks at the time.
-const LOOK: Duration = Duration::from_millis(200);
-/// How often it is looked whether a process whose output has ended has ended too.
-const GLANCE: Duration = Duration::from_millis(2);
-/// How long it is awaited, before all runs, that a program answers or ends. On a busy machine some take seconds to fail.
-const FIRST: Duration = Duration::from_secs(20);
+/// The maximum length of a line of node output, in bytes.
+pub(crate) const MAX_LINE_BYTES: usize = 4 << 20;
+/// The maximum number of output lines per event.
+pub(crate) const MAX_LINES_PER_EVENT: usize = 10_000;
+/// The maximum output per event, in bytes.
+const MAX_BYTES_PER_EVENT: usize = 64 << 20;
+const WATCHDOG_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval between checks for process exit once its output is closed.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// The time that the startup check waits for a response or an exit. Some programs take seconds to fail on a busy
+/// machine.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Names the environment variable that says how many seconds a process may take to answer an event.
-const PATIENCE: &str = "SCHISM_NODES_PATIENCE";
-/// The same, unless that says otherwise.
-const PATIENCE_S: u64 = 60;
+/// The environment variable that sets the response timeout, in seconds.
+const TIMEOUT_VAR: &str = "SCHISM_NODES_TIMEOUT";
+const DEFAULT_TIMEOUT_S: u64 = 60;
 
-/// How long a process may take to answer an event, in real time. No verdict depends on it: a run in which one takes longer has
-/// none.
+/// Returns the wall-clock time that a process may take to respond to an event. A run that exceeds it has no verdict.
 ///
 /// # Errors
-/// When the environment variable is no such number.
-pub(crate) fn patience() -> Result<Duration, String> {
-    let Some(text) = std::env::var_os(PATIENCE) else { return Ok(Duration::from_secs(PATIENCE_S)) };
+/// Returns an error if `SCHISM_NODES_TIMEOUT` is set but is not an integer from 1 to 86400.
+pub(crate) fn response_timeout() -> Result<Duration, String> {
+    let Some(text) = std::env::var_os(TIMEOUT_VAR) else { return Ok(Duration::from_secs(DEFAULT_TIMEOUT_S)) };
     let seconds = text.to_str().and_then(|text| text.parse().ok()).filter(|seconds| (1..=86_400).contains(seconds));
-    seconds.map(Duration::from_secs).ok_or_else(|| format!("{PATIENCE}: give seconds, 1 to 86400"))
+    seconds
+        .map(Duration::from_secs)
+        .ok_or_else(|| format!("{TIMEOUT_VAR}: expected a number of seconds from 1 to 86400"))
 }
 
-/// A running process. It is killed when this is dropped.
-pub(crate) struct Child {
-    watched: Arc<Watched>,
+/// A running lockstep node process, which is killed on drop.
+pub(crate) struct LockstepChild {
+    watchdog: Arc<WatchdogState>,
     stdin: Pipe<ChildStdin>,
     stdout: BufReader<Pipe<ChildStdout>>,
     line: Vec<u8>,
-    stderr: StandardError,
-    /// How many events it has been given.
+    stderr: StderrCapture,
+    /// The number of events sent so far.
     events: u64,
-    patience: Duration,
-    begun: Instant,
+    timeout: Duration,
+    started_at: Instant,
 }
 
-/// What the thread that watches a process shares with its owner.
-struct Watched {
+/// The state shared between a process's owner and its watchdog thread.
+struct WatchdogState {
     group: Mutex<ProcessGroup>,
-    /// Milliseconds from the start by which an answer is due; 0: none is awaited.
-    due_ms: AtomicU64,
-    is_late: AtomicBool,
-    is_over: AtomicBool,
+    /// The response deadline in milliseconds since the process started, or 0 if no response is pending.
+    deadline_ms: AtomicU64,
+    has_timed_out: AtomicBool,
+    is_dropped: AtomicBool,
 }
 
-impl Child {
-    /// Starts a process of this command line.
+impl LockstepChild {
+    /// Spawns the process for `node` from a command line.
     ///
     /// # Errors
-    /// When there is no such program, or it cannot be started.
-    pub(crate) fn start(words: &[String], node: &str) -> Result<Child, Broken> {
-        let patience = patience().map_err(Broken)?;
-        let (group, (stdin, stdout, stderr)) = ProcessGroup::start(words, node)?;
-        let watched = Arc::new(Watched {
+    /// Returns an error if the program does not exist or cannot be started.
+    pub(crate) fn spawn(argv: &[String], node: &str) -> Result<LockstepChild, EnvironmentError> {
+        let timeout = response_timeout().map_err(EnvironmentError)?;
+        let (group, (stdin, stdout, stderr)) = ProcessGroup::spawn(argv, node)?;
+        let watchdog = Arc::new(WatchdogState {
             group: Mutex::new(group),
-            due_ms: AtomicU64::new(0),
-            is_late: AtomicBool::new(false),
-            is_over: AtomicBool::new(false),
+            deadline_ms: AtomicU64::new(0),
+            has_timed_out: AtomicBool::new(false),
+            is_dropped: AtomicBool::new(false),
         });
-        let begun = Instant::now();
-        let watching = watched.clone();
-        thread::spawn(move || watch(&watching, begun));
+        let started_at = Instant::now();
+        let thread_state = watchdog.clone();
+        thread::spawn(move || run_watchdog(&thread_state, started_at));
         let stdout = BufReader::with_capacity(1 << 16, stdout);
-        let stderr = StandardError::of(stderr);
-        Ok(Child { watched, stdin, stdout, line: Vec::new(), stderr, events: 0, patience, begun })
+        let stderr = StderrCapture::new(stderr);
+        Ok(LockstepChild { watchdog, stdin, stdout, line: Vec::new(), stderr, events: 0, timeout, started_at })
     }
 
-    /// Hands it an event, one line, and waits for its answer.
+    /// Sends one event line to the process and waits for its output.
     ///
     /// # Errors
-    /// When it crashed, or answers what is no answer; or when it gave none in time.
-    pub(crate) fn ask(&mut self, event: &str) -> Result<Answer, Wrong> {
+    /// Returns an error if the process crashes, writes invalid output or times out.
+    pub(crate) fn send_event(&mut self, event: &str) -> Result<NodeOutput, NodeError> {
         self.events += 1;
-        let due = self.begun.elapsed() + self.patience;
-        self.watched.due_ms.store(due.as_millis() as u64, Ordering::SeqCst);
-        let answer = self.exchange(event);
-        self.watched.due_ms.store(0, Ordering::SeqCst);
-        if self.watched.is_late.load(Ordering::SeqCst) {
-            return Err(Wrong::Broken(Broken(format!(
-                "gave no answer within {} s of real time to its event {} ({}): it loops, waits for something, never says \
-                 that it is done, or has closed its output and lives on; a slow machine needs more (SCHISM_NODES_PATIENCE, in seconds)",
-                self.patience.as_secs(),
+        let deadline = self.started_at.elapsed() + self.timeout;
+        self.watchdog.deadline_ms.store(deadline.as_millis() as u64, Ordering::SeqCst);
+        let output = self.exchange(event);
+        self.watchdog.deadline_ms.store(0, Ordering::SeqCst);
+        if self.watchdog.has_timed_out.load(Ordering::SeqCst) {
+            return Err(NodeError::Environment(EnvironmentError(format!(
+                "did not respond within {} s of real time to event {} ({}); it may be looping or blocked, may \
+                 not have written `done`, or may have closed its output; on a slow machine, raise \
+                 SCHISM_NODES_TIMEOUT (seconds)",
+                self.timeout.as_secs(),
                 self.events,
-                short(event)
+                abbreviate(event)
             ))));
         }
-        answer.map_err(Wrong::Failed)
+        output.map_err(NodeError::Program)
     }
 
-    fn exchange(&mut self, event: &str) -> Result<Answer, String> {
+    fn exchange(&mut self, event: &str) -> Result<NodeOutput, String> {
         let written = self.stdin.write_all(event.as_bytes()).and_then(|()| self.stdin.flush());
         if written.is_err() {
-            return Err(self.crashed(event));
+            return Err(self.describe_crash(event));
         }
-        let (mut answer, mut bytes) = (Answer::default(), 0);
-        for _ in 0..LINES {
+        let (mut output, mut bytes) = (NodeOutput::default(), 0);
+        for _ in 0..MAX_LINES_PER_EVENT {
             self.line.clear();
-            let most = LINE_BYTES as u64 + 1;
-            let read = (&mut self.stdout).take(most).read_until(b'\n', &mut self.line);
-            if self.line.len() > LINE_BYTES {
+            let limit = MAX_LINE_BYTES as u64 + 1;
+            let read = (&mut self.stdout).take(limit).read_until(b'\n', &mut self.line);
+            if self.line.len() > MAX_LINE_BYTES {
                 let start = String::from_utf8_lossy(&self.line[..80]);
-                return Err(format!("wrote a line of more than {} MiB: `{start}...`", LINE_BYTES >> 20));
+                return Err(format!("wrote a line of more than {} MiB: `{start}...`", MAX_LINE_BYTES >> 20));
             }
             bytes += self.line.len();
-            if bytes > ANSWER_BYTES {
-                let event = short(event);
+            if bytes > MAX_BYTES_PER_EVENT {
+                let event = abbreviate(event);
                 return Err(format!(
-                    "answered event {} ({event}) with more than {} MiB",
+                    "responded to event {} ({event}) with more than {} MiB",
                     self.events,
-                    ANSWER_BYTES >> 20
+                    MAX_BYTES_PER_EVENT >> 20
                 ));
             }
             if read.is_err() || self.line.last() != Some(&b'\n') {
-                return Err(self.crashed(event));
+                return Err(self.describe_crash(event));
             }
             let text = String::from_utf8_lossy(&self.line);
-            match answer::add(&mut answer, text.trim()) {
-                Ok(true) => return Ok(answer),
+            match output::parse_line(&mut output, text.trim()) {
+                Ok(true) => return Ok(output),
                 Ok(false) => {}
-                Err(why) => {
-                    let line = short(text.trim());
+                Err(reason) => {
+                    let line = abbreviate(text.trim());
                     return Err(format!(
-                        "answered event {} ({}) with a line that {why}: `{line}`",
+                        "responded to event {} ({}) with a line that {reason}: `{line}`",
                         self.events,
-                        short(event)
+                        abbreviate(event)
                     ));
                 }
             }
         }
-        Err(format!("answered event {} ({}) with more than {LINES} lines, and is not done", self.events, short(event)))
+        Err(format!(
+            "responded to event {} ({}) with more than {MAX_LINES_PER_EVENT} lines without writing `done`",
+            self.events,
+            abbreviate(event)
+        ))
     }
 
-    /// How the process ended. Its output has, so it is about to. However slow the machine is, how it ends and what it wrote
-    /// last are waited for: both are in the verdict. One that lives on is killed by the watch, as one that does not answer
-    /// is.
-    fn crashed(&self, event: &str) -> String {
-        while !lock(&self.watched.group).has_ended() {
-            thread::sleep(GLANCE);
+    /// Waits for the process to exit after its output has closed, and describes the exit. The exit status and the
+    /// stderr tail are part of the verdict, so both are awaited even on a slow machine. The watchdog kills a process
+    /// that keeps running.
+    fn describe_crash(&self, event: &str) -> String {
+        while !lock(&self.watchdog.group).has_exited() {
+            thread::sleep(EXIT_POLL_INTERVAL);
         }
-        let ended = lock(&self.watched.group).end();
-        let at = format!("its event {} ({})", self.events, short(event));
-        self.stderr.after(ended, &at, self.patience + 2 * LOOK)
+        let status = lock(&self.watchdog.group).terminate();
+        let at = format!("event {} ({})", self.events, abbreviate(event));
+        self.stderr.describe_exit(status, &at, self.timeout + 2 * WATCHDOG_INTERVAL)
     }
 }
 
-impl Drop for Child {
+impl Drop for LockstepChild {
     fn drop(&mut self) {
-        self.watched.is_over.store(true, Ordering::SeqCst);
-        let _ = lock(&self.watched.group).end();
+        self.watchdog.is_dropped.store(true, Ordering::SeqCst);
+        let _ = lock(&self.watchdog.group).terminate();
     }
 }
 
-/// Kills a process whose answer is overdue, and what a process has left behind that ended instead of answering: that may
-/// hold its output open.
-fn watch(watched: &Watched, begun: Instant) {
-    while !watched.is_over.load(Ordering::SeqCst) {
-        let due_ms = watched.due_ms.load(Ordering::SeqCst);
-        let is_late = due_ms > 0 && begun.elapsed().as_millis() as u64 > due_ms;
+/// Kills the process group when a response is overdue, or when the process has exited without responding, because its
+/// descendants may keep its output open.
+fn run_watchdog(state: &WatchdogState, started_at: Instant) {
+    while !state.is_dropped.load(Ordering::SeqCst) {
+        let deadline_ms = state.deadline_ms.load(Ordering::SeqCst);
+        let is_late = deadline_ms > 0 && started_at.elapsed().as_millis() as u64 > deadline_ms;
         if is_late {
-            watched.is_late.store(true, Ordering::SeqCst);
+            state.has_timed_out.store(true, Ordering::SeqCst);
         }
-        if is_late || (due_ms > 0 && lock(&watched.group).has_ended()) {
-            let _ = lock(&watched.group).end();
+        if is_late || (deadline_ms > 0 && lock(&state.group).has_exited()) {
+            let _ = lock(&state.group).terminate();
         }
-        thread::sleep(LOOK);
+        thread::sleep(WATCHDOG_INTERVAL);
     }
 }
 
-/// Whether a program of this command line runs at all: it must not end before it has answered its first event, this line.
+/// Checks that a program starts, meaning that it does not exit before responding to its first event.
 ///
 /// # Errors
-/// When there is no such program, or it ends; with its last words.
-pub(crate) fn starts(words: &[String], event: &str) -> Result<(), Broken> {
-    let wait = FIRST.min(patience().map_err(Broken)?);
-    let (mut group, (mut stdin, mut stdout, stderr)) = ProcessGroup::start(words, "n1")?;
-    let stderr = StandardError::of(stderr);
-    // It may end without reading.
+/// Returns an error if the program does not exist or exits early. The message includes the stderr tail.
+pub(crate) fn check_startup(argv: &[String], event: &str) -> Result<(), EnvironmentError> {
+    let timeout = STARTUP_TIMEOUT.min(response_timeout().map_err(EnvironmentError)?);
+    let (mut group, (mut stdin, mut stdout, stderr)) = ProcessGroup::spawn(argv, "n1")?;
+    let stderr = StderrCapture::new(stderr);
+    // The process may exit without reading its input.
     let _ = stdin.write_all(event.as_bytes());
-    // One that takes longer, or closes its output and lives on, is judged by its runs.
-    let answers = !stdout.has_more(wait) || stdout.read(&mut [0]).is_ok_and(|read| read > 0);
-    let begun = Instant::now();
-    while !answers && !group.has_ended() && begun.elapsed() < wait {
-        thread::sleep(GLANCE);
+    // A process that is slower, or that closes its output but keeps running, passes here and fails in the runs.
+    let has_responded = !stdout.is_readable(timeout) || stdout.read(&mut [0]).is_ok_and(|read| read > 0);
+    let started_at = Instant::now();
+    while !has_responded && !group.has_exited() && started_at.elapsed() < timeout {
+        thread::sleep(EXIT_POLL_INTERVAL);
     }
-    let lives = answers || !group.has_ended();
-    let ended = group.end();
-    match lives {
+    let is_alive = has_responded || !group.has_exited();
+    let status = group.terminate();
+    match is_alive {
         true => Ok(()),
-        false => Err(Broken(format!("`{}` {}", words.join(" "), stderr.after(ended, "its first event", FIRST)))),
+        false => Err(EnvironmentError(format!(
+            "`{}` {}",
+            argv.join(" "),
+            stderr.describe_exit(status, "its first event", STARTUP_TIMEOUT)
+        ))),
     }
 }
 
-/// The beginning of a line, for a message.
-pub(crate) fn short(line: &str) -> String {
-    const MOST: usize = 160;
+/// Truncates a line for use in an error message.
+pub(crate) fn abbreviate(line: &str) -> String {
+    const MAX_CHARS: usize = 160;
     let line = line.trim();
-    match line.char_indices().nth(MOST) {
+    match line.char_indices().nth(MAX_CHARS) {
         Some((at, _)) => format!("{}...", &line[..at]),
         None => line.to_owned(),
     }

@@ -1,9 +1,9 @@
-//! What ends the processes of a simulator that is killed: a process of its own, which outlives it by a moment.
+//! A guard process that kills the node processes if the simulator itself is killed.
 //!
-//! A process that waits for its next event sees the end of its input, and ends. One that loops, or is at work in a child of
-//! its own, sees nothing. The kernel could kill it with its parent, but asking for that takes code between fork and exec,
-//! which no safe Rust writes. So a shell is told which process groups there are, through a pipe whose other end nobody
-//! but the simulator has; when that ends, for whatever reason, it kills those that are left.
+//! A node that is waiting for an event sees end of input and exits, but one that is looping or waiting for its own
+//! child does not. The kernel could kill it together with its parent, but requesting that needs code between `fork` and
+//! `exec`, which safe Rust cannot express. Instead, a shell receives the list of process groups through a pipe that
+//! only the simulator holds. When the pipe closes for any reason, the shell kills the remaining groups.
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use schism::host::lock;
@@ -12,8 +12,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{ChildStdin, Command, Stdio};
 use std::sync::{Mutex, OnceLock};
 
-/// Keeps the numbers that it reads after `+`, forgets those after `-`, and kills the groups of the rest at the end.
-const SCRIPT: &str = r#"
+/// Tracks the process group IDs added with `+` and removed with `-`, and kills the remaining groups at end of input.
+const GUARD_SCRIPT: &str = r#"
 trap '' HUP INT TERM
 groups=' '
 while read -r change group; do
@@ -25,39 +25,39 @@ done
 for group in $groups; do kill -KILL "-$group"; done
 "#;
 
-/// The guard of this process; `None`: there is no shell here.
+/// The pipe to the guard process, or `None` if no shell could be started.
 static GUARD: OnceLock<Option<Mutex<ChildStdin>>> = OnceLock::new();
 
-/// A process group that dies with this process.
-pub(crate) struct Guarded(Pid);
+/// A process group that is killed when this process exits.
+pub(crate) struct GuardedGroup(Pid);
 
-impl Guarded {
-    /// Names a group to the guard, by its leader, a child of this process. Until then, some microseconds after its start,
-    /// nothing but the end of its input ends it.
-    pub(crate) fn new(leader: Pid) -> Guarded {
-        tell('+', leader);
-        Guarded(leader)
+impl GuardedGroup {
+    /// Registers the group led by `leader`, a child of this process, with the guard. In the few microseconds between
+    /// spawning and registration, only end of input stops the child.
+    pub(crate) fn new(leader: Pid) -> GuardedGroup {
+        notify_guard('+', leader);
+        GuardedGroup(leader)
     }
 
-    /// Kills it. Its leader has not been waited for yet: afterwards the number may be another's.
+    /// Kills the group. Must be called before the leader is reaped, after which its ID may be reused.
     pub(crate) fn kill(self) {
         let _ = kill_process_group(self.0, Signal::KILL);
-        tell('-', self.0);
+        notify_guard('-', self.0);
     }
 }
 
-fn tell(change: char, group: Pid) {
-    let guard = GUARD.get_or_init(|| start().ok().map(Mutex::new));
+fn notify_guard(change: char, group: Pid) {
+    let guard = GUARD.get_or_init(|| spawn_guard().ok().map(Mutex::new));
     if let Some(pipe) = guard {
-        // A guard that somebody has killed is missed when this process is killed too, and not before.
+        // Ignore errors: a missing guard only matters if this process is killed too.
         let _ = lock(pipe).write_all(format!("{change} {}\n", group.as_raw_nonzero()).as_bytes());
     }
 }
 
-/// In a group of its own, so that what ends this process from a terminal does not end it as well.
-fn start() -> io::Result<ChildStdin> {
+/// Spawns the guard in its own process group, so that terminal signals to this process do not reach it.
+fn spawn_guard() -> io::Result<ChildStdin> {
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", SCRIPT, "schism-guard"]).current_dir("/").process_group(0);
+    command.args(["-c", GUARD_SCRIPT, "schism-guard"]).current_dir("/").process_group(0);
     let mut shell = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     shell.stdin.take().ok_or_else(|| io::ErrorKind::BrokenPipe.into())
 }

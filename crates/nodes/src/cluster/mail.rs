@@ -1,182 +1,187 @@
-//! The mail: what has arrived for each node, and which client waits for which answer.
+//! Message delivery: the mailbox of each node and the pending requests of the clients.
 
-use super::answer::Envelope;
-use super::provided::Provided;
+use super::builtin_services::BuiltinServices;
+use super::output::Envelope;
 use schism::host::Host;
-use schism::host::carrier::{Body, Letter};
-use schism::host::fabric::{Fabric, Sending};
-use schism::host::link::Policy;
+use schism::host::fabric::{Fabric, OutgoingMessage};
+use schism::host::link::DeliveryPolicy;
 use schism::host::lock;
-use schism::kv::{Key, Tag};
+use schism::host::network::{MessageBody, MessageMeta};
+use schism::kv::{Key, RequestId};
 use schism::trace::{AttemptId, DropReason, HostId, MessageId, MessageKind};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{Notify, oneshot};
 
-/// What a client is waiting for.
-pub(crate) struct Asked {
-    /// The attempt, which names request and answer to the network.
+/// A client request that has been sent to a node.
+pub(crate) struct PendingRequest {
+    /// The attempt, which identifies the request and its response on the network.
     pub attempt: AttemptId,
     /// The host of the client.
     pub client: HostId,
-    /// The command's identity.
-    pub tag: Tag,
-    /// The key that it is about.
+    /// The ID of the command.
+    pub request_id: RequestId,
+    /// The key that the request accesses.
     pub key: Key,
-    /// Where the answer goes, once.
-    pub answer: Option<oneshot::Sender<Reply>>,
+    /// The channel for the response. The first response takes it.
+    pub response_tx: Option<oneshot::Sender<NodeResponse>>,
 }
 
-/// A node's answer to a client.
-pub(crate) struct Reply {
+/// A node's response to a client.
+pub(crate) struct NodeResponse {
     /// The message.
     pub envelope: Arc<Envelope>,
-    /// Who sent it: the node that was asked, or one to which that has handed the question on.
-    pub by: HostId,
-    /// The term that the node had reported when it answered.
+    /// The responding node: the one that received the request, or one to which it was forwarded.
+    pub responder: HostId,
+    /// The last term that the node reported before responding.
     pub term: u64,
 }
 
-/// What waits for one process.
+/// The queue of incoming messages for one process.
 #[derive(Default)]
 pub(crate) struct Mailbox {
-    arrived: Mutex<VecDeque<(Option<Letter>, Arc<Envelope>)>>,
+    queue: Mutex<VecDeque<(Option<MessageMeta>, Arc<Envelope>)>>,
     changed: Notify,
 }
 
 impl Mailbox {
-    /// Takes the first message, with its name if it came over the network.
-    pub(crate) fn take(&self) -> Option<(Option<Letter>, Arc<Envelope>)> {
-        lock(&self.arrived).pop_front()
+    /// Removes the oldest message. Its metadata is present if it arrived over the network.
+    pub(crate) fn pop(&self) -> Option<(Option<MessageMeta>, Arc<Envelope>)> {
+        lock(&self.queue).pop_front()
     }
 
-    /// Puts a message of the node to itself behind the others.
-    pub(crate) fn put(&self, envelope: Envelope) {
-        lock(&self.arrived).push_back((None, Arc::new(envelope)));
+    /// Appends a message that the node sent to itself.
+    pub(crate) fn push_local(&self, envelope: Envelope) {
+        lock(&self.queue).push_back((None, Arc::new(envelope)));
         self.changed.notify_one();
     }
 
-    /// Returns once something has arrived.
+    /// Waits until a message arrives.
     pub(crate) async fn changed(&self) {
         self.changed.notified().await;
     }
 }
 
-/// The mailboxes of the nodes, and the questions of the clients.
+/// Delivers messages to node mailboxes, waiting clients and built-in services.
 #[derive(Default)]
-pub(crate) struct Mail {
-    nodes: Mutex<BTreeMap<HostId, Arc<Mailbox>>>,
-    /// By client and message number.
-    asked: Mutex<BTreeMap<(String, u64), Asked>>,
-    /// The services that nodes may ask.
-    provided: Mutex<Provided>,
+pub(crate) struct MessageRouter {
+    mailboxes: Mutex<BTreeMap<HostId, Arc<Mailbox>>>,
+    /// Client requests by client name and message ID.
+    requests: Mutex<BTreeMap<(String, u64), PendingRequest>>,
+    services: Mutex<BuiltinServices>,
 }
 
-/// A message as a link carries it.
-struct Carried {
-    mail: Weak<Mail>,
+/// The payload of a message on a simulated link.
+struct InFlightMessage {
+    mail: Weak<MessageRouter>,
     envelope: Arc<Envelope>,
-    /// For an answer to a client: the term that the node reported.
+    /// For a response to a client, the term that the node last reported.
     term: u64,
 }
 
-impl Mail {
-    /// The mailbox of a process that starts: an empty one. What its predecessor has not taken is lost.
-    pub(crate) fn open(&self, node: &Host) -> Arc<Mailbox> {
+impl MessageRouter {
+    /// Creates an empty mailbox for a starting process. Messages left by the previous process are dropped.
+    pub(crate) fn open_mailbox(&self, node: &Host) -> Arc<Mailbox> {
         let mailbox = Arc::<Mailbox>::default();
-        let before = lock(&self.nodes).insert(node.id(), mailbox.clone());
-        let left = before.map(|before| std::mem::take(&mut *lock(&before.arrived))).unwrap_or_default();
-        for letter in left.into_iter().filter_map(|(letter, _)| letter) {
-            node.fabric().recorder().record(letter.from, letter.dropped(DropReason::Crash));
+        let previous = lock(&self.mailboxes).insert(node.id(), mailbox.clone());
+        let undelivered = previous.map(|previous| std::mem::take(&mut *lock(&previous.queue))).unwrap_or_default();
+        for meta in undelivered.into_iter().filter_map(|(meta, _)| meta) {
+            node.fabric().recorder().record(meta.from, meta.drop_event(DropReason::Crash));
         }
         mailbox
     }
 
-    /// Enters a client's question, before it is sent.
-    pub(crate) fn ask(&self, client: &str, number: u64, asked: Asked) {
-        lock(&self.asked).insert((client.to_owned(), number), asked);
+    /// Registers a client request. Must be called before the request is sent.
+    pub(crate) fn register_request(&self, client: &str, msg_id: u64, request: PendingRequest) {
+        lock(&self.requests).insert((client.to_owned(), msg_id), request);
     }
 
-    /// Reads what is known of a client's question.
-    pub(crate) fn asked<T>(&self, client: &str, number: u64, read: impl FnOnce(&mut Asked) -> T) -> Option<T> {
-        lock(&self.asked).get_mut(&(client.to_owned(), number)).map(read)
+    /// Calls `read` on the registered request, if there is one.
+    pub(crate) fn with_request<T>(
+        &self,
+        client: &str,
+        msg_id: u64,
+        read: impl FnOnce(&mut PendingRequest) -> T,
+    ) -> Option<T> {
+        lock(&self.requests).get_mut(&(client.to_owned(), msg_id)).map(read)
     }
 
-    /// Whether a client of this name has ever asked, and where it lives.
-    pub(crate) fn client(&self, name: &str) -> Option<HostId> {
-        let asked = lock(&self.asked);
-        asked.range((name.to_owned(), 0)..=(name.to_owned(), u64::MAX)).next().map(|(_, asked)| asked.client)
+    /// Returns the host of the named client, if it has ever sent a request.
+    pub(crate) fn client_host(&self, name: &str) -> Option<HostId> {
+        let requests = lock(&self.requests);
+        requests.range((name.to_owned(), 0)..=(name.to_owned(), u64::MAX)).next().map(|(_, requests)| requests.client)
     }
 
-    /// Sends a message, as a datagram: it arrives once, twice, late or never. One to the world is for a service.
-    pub(crate) fn send(self: &Arc<Self>, fabric: &Fabric, from: HostId, to: HostId, sending: Outgoing) {
-        let Outgoing { envelope, class, cause, place, term } = sending;
+    /// Sends a message as a datagram, which may be delayed, duplicated or lost. Messages to `HostId::WORLD` go to a
+    /// built-in service.
+    pub(crate) fn send(self: &Arc<Self>, fabric: &Fabric, from: HostId, to: HostId, outgoing: OutgoingMessage) {
+        let OutgoingMessage { envelope, class, cause, attempt_key: attempt_id, term } = outgoing;
         let payload = envelope.body.get().as_bytes();
-        let sent = fabric.send(Sending { from, to, class, cause, payload, place });
-        fabric.recorder().label(from, &envelope.head.kind);
-        let carried = Carried { mail: Arc::downgrade(self), envelope: Arc::new(envelope), term };
-        // No process runs there that could take it.
-        let policy = if to == HostId::WORLD { Policy::Errand } else { Policy::Datagram };
-        fabric.carry(sent, policy, Arc::new(carried));
+        let sent = fabric.send(OutgoingMessage { from, to, class, cause, payload, attempt_number: attempt_id });
+        fabric.recorder().label_last_event(from, &envelope.header.kind);
+        let message = InFlightMessage { mail: Arc::downgrade(self), envelope: Arc::new(envelope), term };
+        // No process runs on `HostId::WORLD` to receive a datagram.
+        let policy = if to == HostId::WORLD { DeliveryPolicy::AwaitedDatagram } else { DeliveryPolicy::Datagram };
+        fabric.transmit(sent, policy, Arc::new(message));
     }
 
-    /// Hands an answer to the client that waits for it. Returns whether one does.
-    fn answer(&self, by: HostId, envelope: &Arc<Envelope>, term: u64) -> bool {
-        let Some(number) = envelope.head.in_reply_to else { return false };
-        let waiting = self.asked(&envelope.dest, number, |asked| asked.answer.take());
-        let reply = Reply { envelope: envelope.clone(), by, term };
-        waiting.flatten().is_some_and(|waiting| waiting.send(reply).is_ok())
+    /// Delivers a response to the client that awaits it. Returns `false` if no client does.
+    fn deliver_response(&self, responder: HostId, envelope: &Arc<Envelope>, term: u64) -> bool {
+        let Some(msg_id) = envelope.header.in_reply_to else { return false };
+        let response_tx = self.with_request(&envelope.dest, msg_id, |request| request.response_tx.take());
+        let reply = NodeResponse { envelope: envelope.clone(), responder, term };
+        response_tx.flatten().is_some_and(|response_tx| response_tx.send(reply).is_ok())
     }
 
-    /// Has a service answer what has arrived for it.
-    fn serve(self: &Arc<Self>, fabric: &Fabric, letter: &Letter, request: &Envelope) {
-        fabric.recorder().record(HostId::WORLD, letter.delivered());
-        let Some(envelope) = lock(&self.provided).answer(fabric.seed(), request) else { return };
+    /// Passes a request to a built-in service and sends its response.
+    fn call_service(self: &Arc<Self>, fabric: &Fabric, meta: &MessageMeta, request: &Envelope) {
+        fabric.recorder().record(HostId::WORLD, meta.deliver_event());
+        let Some(envelope) = lock(&self.services).handle(fabric.seed(), request) else { return };
         let node = fabric.host(&envelope.dest).filter(|node| fabric.is_node(*node));
-        let Some(to) = node.or_else(|| self.client(&envelope.dest)) else { return };
-        let (class, cause) = (letter.class.reply(), Some(letter.message));
-        self.send(fabric, HostId::WORLD, to, Outgoing { envelope, class, cause, place: None, term: 0 });
+        let Some(to) = node.or_else(|| self.client_host(&envelope.dest)) else { return };
+        let (class, cause) = (meta.class.reply(), Some(meta.message));
+        self.send(fabric, HostId::WORLD, to, OutgoingMessage { envelope, class, cause, attempt_key: None, term: 0 });
     }
 }
 
-/// A message to be sent.
-pub(crate) struct Outgoing {
+/// A message to send, with its routing metadata.
+pub(crate) struct OutgoingMessage {
     /// The message.
     pub envelope: Envelope,
-    /// Its kind, for faults that hit kinds.
+    /// The message kind, for faults that target specific kinds.
     pub class: MessageKind,
-    /// The message that is being handled.
+    /// The message whose handling caused this one.
     pub cause: Option<MessageId>,
-    /// For a request of a client and its answer: the attempt.
-    pub place: Option<u64>,
-    /// For an answer: the term that its sender reported last.
+    /// For a client request or its response, the attempt number that identifies it on the network.
+    pub attempt_key: Option<u64>,
+    /// For a response, the term that the sender last reported.
     pub term: u64,
 }
 
-impl Body for Carried {
-    fn arrive(self: Arc<Self>, at: &Host, letter: &Letter) {
+impl MessageBody for InFlightMessage {
+    fn on_delivery(self: Arc<Self>, host: &Host, meta: &MessageMeta) {
         let Some(mail) = self.mail.upgrade() else { return };
-        let recorder = at.fabric().recorder();
-        if letter.to == HostId::WORLD {
-            return mail.serve(at.fabric(), letter, &self.envelope);
+        let recorder = host.fabric().recorder();
+        if meta.to == HostId::WORLD {
+            return mail.call_service(host.fabric(), meta, &self.envelope);
         }
-        if !at.fabric().is_node(at.id()) {
-            let what = match mail.answer(letter.from, &self.envelope, self.term) {
-                true => letter.delivered(),
+        if !host.fabric().is_node(host.id()) {
+            let event = match mail.deliver_response(meta.from, &self.envelope, self.term) {
+                true => meta.deliver_event(),
                 false => {
-                    schism::trace::What::Discard { from: letter.from, message: letter.message, class: letter.class }
+                    schism::trace::EventKind::Discard { from: meta.from, message: meta.message, class: meta.class }
                 }
             };
-            recorder.record(letter.to, what);
+            recorder.record(meta.to, event);
             return;
         }
-        let mailbox = lock(&mail.nodes).get(&at.id()).cloned();
+        let mailbox = lock(&mail.mailboxes).get(&host.id()).cloned();
         match mailbox {
             Some(mailbox) => {
-                lock(&mailbox.arrived).push_back((Some(*letter), self.envelope.clone()));
+                lock(&mailbox.queue).push_back((Some(*meta), self.envelope.clone()));
                 mailbox.changed.notify_one();
             }
-            None => recorder.record(letter.from, letter.dropped(DropReason::Connection)),
+            None => recorder.record(meta.from, meta.drop_event(DropReason::Connection)),
         }
     }
 }

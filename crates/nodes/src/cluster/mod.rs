@@ -1,139 +1,152 @@
-//! The cluster: what the nodes and clients of one run share.
+//! A cluster of external node programs, and the state that the nodes and clients of a run share.
 //!
-//! * `node`: one life of a node. `real_time`, `pace`: nodes that are written for Maelstrom.
-//! * [`program`]: what the nodes are processes of, and are asked. `child`: a process, and how long it may take. `answer`: what it
-//!   writes. `stderr`: what it says to people.
-//! * `process_group`, `guard`, `pipe`: that nothing outlives a run, and that nobody waits for what does.
-//! * `mail`: messages that have arrived, and the clients that wait for answers. `outbox`: what a node sends.
-//! * `workload`: what clients ask, and what they make of the answers; `store`: the first of them. `client`: their attempts.
-//! * `provided`: the services that nodes may ask. `repetition`: whether a node answers the same events alike.
+//! * `node`: the event loop of a lockstep node. `real_time`, `pace`: nodes written for Maelstrom, which run in real
+//!   time.
+//! * [`program`]: the node program and its workload. `child`: a node process and its timeout. `output`: its standard
+//!   output. `stderr`: its standard error.
+//! * `process_group`, `guard`, `pipe`: ensure that no process outlives a run, and that one that escapes cannot block
+//!   the simulator.
+//! * `mail`: delivered messages and pending client requests. `outbox`: routing of outgoing messages.
+//! * `workload`: generates requests and interprets responses. `lin_kv`: the key-value workload. `client`: request
+//!   attempts.
+//! * `builtin_services`: Maelstrom's built-in services. `determinism`: checks that a node responds identically to the
+//!   same events.
 
-pub(crate) mod answer;
+mod builtin_services;
 pub(crate) mod child;
 mod client;
+mod determinism;
 #[cfg(unix)]
 mod guard;
+pub(crate) mod lin_kv;
 mod mail;
 mod node;
 mod outbox;
+pub(crate) mod output;
 mod pace;
 mod pipe;
 pub(crate) mod process_group;
 pub(crate) mod program;
-mod provided;
 mod real_time;
-mod repetition;
 mod stderr;
-pub(crate) mod store;
 pub(crate) mod workload;
 
-use answer::Answer;
-use child::Child;
-use client::Requests;
-use mail::Mail;
+use child::LockstepChild;
+use client::RequestTracker;
+use determinism::Transcript;
+use mail::MessageRouter;
+use output::NodeOutput;
 use pace::Pacer;
-use program::{Pace, Program};
+use program::{ClockMode, NodeProgram};
 use real_time::RealTimeChild;
-use repetition::Transcript;
 use schism::host::{Host, lock};
-use schism::systems::{Answering, Attempt, Cluster, Deployment, Process};
+use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture};
 use schism::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use workload::{Exchange, Workload};
+use workload::{Exchange, NodeWorkload};
 
-/// Why a run has no outcome: something of this machine, and nothing that the seed decides.
-pub(crate) struct Broken(pub String);
+/// An error that leaves a run without a verdict. It is caused by the environment, not by the seed.
+pub(crate) struct EnvironmentError(pub String);
 
-/// Why a node's process is of no use any more.
-pub(crate) enum Wrong {
-    /// It crashed, or broke the protocol: a fault of the program, the same in every run.
-    Failed(String),
-    /// See [`Broken`].
-    Broken(Broken),
+/// The reason why a node process can no longer be used.
+pub(crate) enum NodeError {
+    /// The program crashed or violated the protocol. This is a bug in the program and reproduces in every run.
+    Program(String),
+    /// The environment failed; see [`EnvironmentError`].
+    Environment(EnvironmentError),
 }
 
-/// The cluster. Its clones are one cluster.
+/// A cluster whose nodes are external processes. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct NodesCluster {
-    shared: Arc<Shared>,
+    shared: Arc<ClusterState>,
 }
 
-/// What the nodes and clients of a run share.
-pub(crate) struct Shared {
-    /// What each node is a process of.
-    pub program: &'static Program,
-    /// What nodes are told of their deployment.
+/// The state shared by the nodes and clients of a run.
+pub(crate) struct ClusterState {
+    /// The program that every node runs.
+    pub program: &'static NodeProgram,
+    /// The deployment parameters passed to the nodes.
     pub deployment: Deployment,
-    /// Messages that have arrived.
-    pub mail: Arc<Mail>,
-    /// What clients ask.
-    requests: Requests,
-    /// Which nodes have said that they lead, by term.
+    /// Delivered messages and pending client requests.
+    pub mail: Arc<MessageRouter>,
+    requests: RequestTracker,
+    /// The nodes that have reported being leader, by term.
     leaders: Mutex<BTreeMap<u64, BTreeSet<HostId>>>,
-    /// Why the run cannot go on.
-    broken: Mutex<Option<String>>,
-    /// What is asked again after the run.
+    /// The reason why the run was aborted, if it was.
+    abort_reason: Mutex<Option<String>>,
+    /// The events to replay after the run for the determinism check.
     transcript: Mutex<Option<Transcript>>,
-    /// Holds simulated time back for nodes in real time.
+    /// Throttles simulated time for real-time nodes.
     pub pacer: Pacer,
 }
 
 impl NodesCluster {
-    /// A cluster of this program's processes, which are asked this.
-    pub(crate) fn new(program: &'static Program, workload: Arc<dyn Workload>, deployment: &Deployment) -> NodesCluster {
-        let shared = Shared {
+    /// Creates a cluster whose nodes run `program` and whose clients run `workload`.
+    pub(crate) fn new(
+        program: &'static NodeProgram,
+        workload: Arc<dyn NodeWorkload>,
+        deployment: &Deployment,
+    ) -> NodesCluster {
+        let shared = ClusterState {
             program,
             deployment: deployment.clone(),
             mail: Arc::default(),
-            requests: Requests::new(workload),
+            requests: RequestTracker::new(workload),
             leaders: Mutex::default(),
-            broken: Mutex::default(),
+            abort_reason: Mutex::default(),
             transcript: Mutex::default(),
             pacer: Pacer::default(),
         };
         NodesCluster { shared: Arc::new(shared) }
     }
 
-    /// What was asked and answered so far, by the operation's id in the history.
+    /// Returns the requests and responses so far, by operation ID in the history.
     pub(crate) fn exchanges(&self) -> BTreeMap<u32, Exchange> {
         self.shared.requests.exchanges()
     }
 
-    /// Which nodes have said that they lead, by term.
+    /// Returns the nodes that have reported being leader, by term.
     pub(crate) fn leaders(&self) -> BTreeMap<u64, BTreeSet<HostId>> {
         lock(&self.shared.leaders).clone()
     }
 }
 
-impl Shared {
-    /// Ends the run without an outcome.
-    pub(crate) fn break_off(&self, why: String) {
-        lock(&self.broken).get_or_insert(why);
+impl ClusterState {
+    /// Aborts the run without a verdict. Only the first reason is kept.
+    pub(crate) fn abort(&self, reason: String) {
+        lock(&self.abort_reason).get_or_insert(reason);
     }
 
-    /// A node says that it leads.
-    pub(crate) fn leads(&self, host: &Host, term: u64) {
+    /// Records that `host` has reported being leader in `term`.
+    pub(crate) fn record_leader(&self, host: &Host, term: u64) {
         lock(&self.leaders).entry(term).or_default().insert(host.id());
     }
 
-    /// A process of a node starts.
-    pub(crate) fn starts(&self, host: &Host) {
+    /// Records that a process has started on `host`.
+    pub(crate) fn record_start(&self, host: &Host) {
         let mut transcript = lock(&self.transcript);
         match &mut *transcript {
-            Some(transcript) => transcript.starts(host),
-            None => *transcript = Transcript::of(host),
+            Some(transcript) => transcript.record_start(host),
+            None => *transcript = Transcript::for_selected_node(host),
         }
     }
 
-    /// Asks a node's process, and notes what it says if it is to be asked again.
-    pub(crate) fn ask(&self, host: &Host, child: &mut Child, event: &str) -> Result<Answer, Wrong> {
-        let answer = child.ask(event);
+    /// Sends `event` to a node process and returns its output, recording both if the node is selected for the
+    /// determinism check.
+    pub(crate) fn send_event(
+        &self,
+        host: &Host,
+        child: &mut LockstepChild,
+        event: &str,
+    ) -> Result<NodeOutput, NodeError> {
+        let output = child.send_event(event);
         if let Some(transcript) = &mut *lock(&self.transcript) {
-            transcript.note(host, event, &answer);
+            transcript.record(host, event, &output);
         }
-        answer
+        output
     }
 }
 
@@ -142,55 +155,55 @@ impl Cluster for NodesCluster {
         false
     }
 
-    fn process(&self, host: Host) -> Process {
-        // Now, so that the processes of all nodes start side by side.
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        // Spawn eagerly so that the processes of all nodes start in parallel.
         let (cluster, program) = (self.shared.clone(), self.shared.program);
-        match program.pace {
-            Pace::Lockstep => {
-                let first = Child::start(&program.words, host.name());
+        match program.clock_mode {
+            ClockMode::Lockstep => {
+                let first = LockstepChild::spawn(&program.argv, host.name());
                 Box::pin(node::run(cluster, host, first))
             }
-            Pace::RealTime => {
-                let process = RealTimeChild::start(&program.words, host.name());
+            ClockMode::RealTime => {
+                let process = RealTimeChild::spawn(&program.argv, host.name());
                 Box::pin(real_time::run(cluster, host, process))
             }
         }
     }
 
-    fn attempt<'a>(&'a self, attempt: Attempt<'a>) -> Answering<'a> {
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(self.shared.requests.attempt(&self.shared, attempt))
     }
 
-    fn may_repeat(&self, operation: u32) -> bool {
-        self.shared.requests.may_repeat(operation)
+    fn can_retry(&self, operation: u32) -> bool {
+        self.shared.requests.is_idempotent(operation)
     }
 
-    fn pace(&self) -> bool {
+    fn sync_to_real_time(&self) -> bool {
         self.shared.pacer.step();
         true
     }
 
-    fn broken(&self) -> Option<String> {
-        lock(&self.shared.broken).clone()
+    fn external_failure(&self) -> Option<String> {
+        lock(&self.shared.abort_reason).clone()
     }
 
-    /// Asks one node of the run the same events again, in a fresh process.
-    fn differs(&self) -> Option<String> {
-        let Shared { program, transcript, .. } = &*self.shared;
+    /// Replays one node's events in a fresh process and describes the first difference in its output.
+    fn find_nondeterminism(&self) -> Option<String> {
+        let ClusterState { program, transcript, .. } = &*self.shared;
         let transcript = lock(transcript).take()?;
-        transcript.differs(&program.words).unwrap_or_else(|Broken(why)| {
-            self.shared.break_off(format!("{}, when it was asked again: {why}", transcript.node()));
+        transcript.find_divergence(&program.argv).unwrap_or_else(|EnvironmentError(reason)| {
+            self.shared.abort(format!("{}, during the determinism check: {reason}", transcript.node()));
             None
         })
     }
 
-    /// Replicas that gossip need a while after the last fault; Maelstrom gives them ten seconds.
-    fn settling(&self) -> Duration {
-        let Shared { program, deployment, requests, .. } = &*self.shared;
-        match (requests.workload().is_eventual(), program.pace) {
+    /// Returns the time that gossiping replicas get to converge after the last fault. Maelstrom allows ten seconds.
+    fn convergence_delay(&self) -> Duration {
+        let ClusterState { program, deployment, requests, .. } = &*self.shared;
+        match (requests.workload().is_eventual(), program.clock_mode) {
             (false, _) => Duration::ZERO,
-            (true, Pace::Lockstep) => 3 * deployment.election.1,
-            (true, Pace::RealTime) => Duration::from_secs(10).max(3 * deployment.election.1),
+            (true, ClockMode::Lockstep) => 3 * deployment.election.1,
+            (true, ClockMode::RealTime) => Duration::from_secs(10).max(3 * deployment.election.1),
         }
     }
 }

@@ -1,224 +1,228 @@
-//! One life of a node: events to its process, one after the other, and what it does about them.
+//! The event loop of a lockstep node: sends events to the process one at a time and performs the resulting actions.
 
-use super::answer::{Action, Answer, Envelope};
-use super::child::Child;
+use super::child::LockstepChild;
 use super::mail::Mailbox;
-use super::outbox::{Outbox, members, names, quoted};
-use super::{Broken, Shared, Wrong};
+use super::outbox::{Outbox, json_members, json_string, node_ids_json};
+use super::output::{Envelope, NodeAction, NodeOutput};
+use super::{ClusterState, EnvironmentError, NodeError};
 use schism::host::Host;
-use schism::host::carrier::Letter;
-use schism::host::task::RESTART_PAUSE;
-use schism::systems::storage::database::{Change, Database, OpenError};
-use schism::trace::{Role, Scope, What};
+use schism::host::network::MessageMeta;
+use schism::host::task::RESTART_DELAY;
+use schism::systems::storage::database::{Database, DatabaseOpenError, RowChange};
+use schism::trace::{EventKind, KeyScope, Role};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The most messages to itself that a node may handle before anything else comes: they take no time.
-const SELF_SENDS: usize = 100_000;
+/// The maximum number of consecutive messages from a node to itself. They take no simulated time, so they could starve
+/// other events.
+const MAX_SELF_SENDS: usize = 100_000;
 
-/// The shortest wait.
-const SHORTEST: Duration = Duration::from_micros(100);
+const MIN_SLEEP: Duration = Duration::from_micros(100);
 
-/// Whose a disk is that holds keys and values of a node's own making.
-const FORMAT: &str = "schism node 1";
+/// The format identifier of a disk that stores a node's own keys and values.
+const DISK_FORMAT: &str = "schism node 1";
 
-/// Why a life ended.
-enum End {
+/// The reason why a node's event loop stopped.
+enum StopReason {
     /// The disk failed.
-    Disk(OpenError),
-    /// The process did.
-    Wrong(Wrong),
+    Disk(DatabaseOpenError),
+    /// The process failed.
+    Process(NodeError),
 }
 
-impl From<io::Error> for End {
-    fn from(error: io::Error) -> End {
-        End::Disk(error.into())
+impl From<io::Error> for StopReason {
+    fn from(error: io::Error) -> StopReason {
+        StopReason::Disk(error.into())
     }
 }
 
-impl From<Wrong> for End {
-    fn from(wrong: Wrong) -> End {
-        End::Wrong(wrong)
+impl From<NodeError> for StopReason {
+    fn from(error: NodeError) -> StopReason {
+        StopReason::Process(error)
     }
 }
 
-impl From<String> for End {
-    fn from(why: String) -> End {
-        End::Wrong(Wrong::Failed(why))
+impl From<String> for StopReason {
+    fn from(reason: String) -> StopReason {
+        StopReason::Process(NodeError::Program(reason))
     }
 }
 
-/// Runs a node's processes until it is killed. One whose disk fails is started again a second later, as by a supervisor.
-pub(crate) async fn run(cluster: Arc<Shared>, host: Host, first: Result<Child, Broken>) {
+/// Runs a node until its host crashes. After a disk failure the process is restarted a second later, as a supervisor
+/// would do.
+pub(crate) async fn run(cluster: Arc<ClusterState>, host: Host, first: Result<LockstepChild, EnvironmentError>) {
     let mut child = Some(first);
     loop {
-        let mailbox = cluster.mail.open(&host);
-        let started = child.take().unwrap_or_else(|| Child::start(&cluster.program.words, host.name()));
-        let end = match started {
-            Ok(child) => live(&cluster, &host, child, &mailbox).await,
-            Err(broken) => End::Wrong(Wrong::Broken(broken)),
+        let mailbox = cluster.mail.open_mailbox(&host);
+        let started = child.take().unwrap_or_else(|| LockstepChild::spawn(&cluster.program.argv, host.name()));
+        let stop_reason = match started {
+            Ok(child) => run_process(&cluster, &host, child, &mailbox).await,
+            Err(broken) => StopReason::Process(NodeError::Environment(broken)),
         };
-        match end {
-            End::Disk(error) => {
-                tracing::info!(target: "schism::nodes", "{host:?}: its disk failed: {error}");
-                host.record(What::Crash);
+        match stop_reason {
+            StopReason::Disk(error) => {
+                tracing::info!(target: "schism::nodes", "{host:?}: disk failed: {error}");
+                host.record(EventKind::Crash);
                 host.detach_disk();
-                host.sleep(RESTART_PAUSE).await;
-                host.record(What::Start);
+                host.sleep(RESTART_DELAY).await;
+                host.record(EventKind::Start);
             }
-            End::Wrong(Wrong::Failed(why)) => {
-                host.fabric().panicked(host.id(), format!("`{}` {why}", cluster.program.words.join(" ")));
+            StopReason::Process(NodeError::Program(reason)) => {
+                host.fabric().report_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
                 std::future::pending::<()>().await;
             }
-            End::Wrong(Wrong::Broken(Broken(why))) => {
-                cluster.break_off(format!("{}: {why}", host.name()));
+            StopReason::Process(NodeError::Environment(EnvironmentError(reason))) => {
+                cluster.abort(format!("{}: {reason}", host.name()));
                 std::future::pending::<()>().await;
             }
         }
     }
 }
 
-/// A process with all that belongs to it.
-struct Life<'a> {
-    cluster: &'a Shared,
+/// A running node process with its disk, mailbox and timers.
+struct RunningNode<'a> {
+    cluster: &'a ClusterState,
     host: &'a Host,
-    child: Child,
+    child: LockstepChild,
     mailbox: &'a Mailbox,
     disk: Database,
-    /// The bytes of keys and values there.
+    /// The total size of the keys and values on the disk.
     saved_bytes: u64,
-    /// When each timer is due, in nanoseconds of the node's clock, and the count of timers set before it.
+    /// The deadline of each timer, in nanoseconds on the node's clock, and a sequence number to break ties.
     timers: BTreeMap<String, (u64, u64)>,
     timers_set: u64,
     term: u64,
-    /// Messages to itself since something else came.
+    /// The number of consecutive messages from the node to itself.
     self_sends: usize,
 }
 
-async fn live(cluster: &Shared, host: &Host, child: Child, mailbox: &Mailbox) -> End {
-    let disk = match Database::open(host.disk(), FORMAT) {
+async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, mailbox: &Mailbox) -> StopReason {
+    let disk = match Database::open(host.disk(), DISK_FORMAT) {
         Ok(disk) => disk,
-        Err(error) => return End::Disk(error),
+        Err(error) => return StopReason::Disk(error),
     };
-    cluster.starts(host);
+    cluster.record_start(host);
     let (timers, timers_set, term, self_sends) = (BTreeMap::new(), 0, 0, 0);
     let saved_bytes = disk.read(|rows| rows.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum());
-    let mut life = Life { cluster, host, child, mailbox, disk, saved_bytes, timers, timers_set, term, self_sends };
-    let Err(end) = life.go_on().await;
-    end
+    let mut node =
+        RunningNode { cluster, host, child, mailbox, disk, saved_bytes, timers, timers_set, term, self_sends };
+    let Err(stop_reason) = node.event_loop().await;
+    stop_reason
 }
 
-impl Life<'_> {
-    async fn go_on(&mut self) -> Result<Infallible, End> {
-        let init = self.init();
+impl RunningNode<'_> {
+    async fn event_loop(&mut self) -> Result<Infallible, StopReason> {
+        let init = self.init_event();
         self.handle(&init, None).await?;
         loop {
-            if let Some(name) = self.due() {
+            if let Some(name) = self.expired_timer() {
                 self.timers.remove(&name);
                 self.self_sends = 0;
-                let event = self.event("timer", &format!(r#""timer":{}"#, quoted(&name)));
+                let event = self.format_event("timer", &format!(r#""timer":{}"#, json_string(&name)));
                 self.handle(&event, None).await?;
-            } else if let Some((letter, envelope)) = self.mailbox.take() {
-                self.receive(letter, &envelope).await?;
+            } else if let Some((meta, envelope)) = self.mailbox.pop() {
+                self.receive(meta, &envelope).await?;
             } else {
                 self.wait().await;
             }
         }
     }
 
-    /// Returns when there may be something to do.
+    /// Waits until a message arrives or a timer may be due.
     async fn wait(&self) {
         let Some((due_ns, _)) = self.timers.values().min() else { return self.mailbox.changed().await };
-        // A clock that drifts rounds: what is left of a timer may be too little for time to go on by it.
-        let left = Duration::from_nanos(due_ns.saturating_sub(self.host.local_ns())).max(SHORTEST);
+        // With clock drift, a very short sleep can round to zero and never advance time.
+        let remaining = Duration::from_nanos(due_ns.saturating_sub(self.host.local_ns())).max(MIN_SLEEP);
         tokio::select! {
             biased;
             () = self.mailbox.changed() => {}
-            () = self.host.sleep(left) => {}
+            () = self.host.sleep(remaining) => {}
         }
     }
 
-    /// The timer that is due, of several the one that was due first.
-    fn due(&self) -> Option<String> {
+    /// Returns the name of the expired timer with the earliest deadline.
+    fn expired_timer(&self) -> Option<String> {
         let now_ns = self.host.local_ns();
         let first = self.timers.iter().min_by_key(|(_, due)| **due);
         first.filter(|(_, (due_ns, _))| *due_ns <= now_ns).map(|(name, _)| name.clone())
     }
 
-    /// An event's line: all have the time that the node's clock reads, and a random number.
-    fn event(&self, kind: &str, rest: &str) -> String {
+    /// Formats an event line. Every event includes the node's clock reading and a random number.
+    fn format_event(&self, kind: &str, fields: &str) -> String {
         let us = self.host.wall_ns() / 1000;
-        // 53 bits: every language reads such a number exactly.
+        // Use 53 bits so that every language can parse the number exactly.
         let random = self.host.random() >> 11;
-        format!("{{\"event\":\"{kind}\",\"now_ms\":{}.{:03},\"random\":{random},{rest}}}\n", us / 1000, us % 1000)
+        format!("{{\"event\":\"{kind}\",\"now_ms\":{}.{:03},\"random\":{random},{fields}}}\n", us / 1000, us % 1000)
     }
 
-    fn init(&self) -> String {
-        let name = quoted(self.host.name());
-        // All of it was text when it was saved.
+    fn init_event(&self) -> String {
+        let name = json_string(self.host.name());
+        // Keys and values were valid UTF-8 when they were saved.
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let pair = |(key, value): (&Vec<u8>, &Vec<u8>)| format!("{}:{}", quoted(&text(key)), text(value));
+        let pair = |(key, value): (&Vec<u8>, &Vec<u8>)| format!("{}:{}", json_string(&text(key)), text(value));
         let disk: Vec<String> = self.disk.read(|rows| rows.iter().map(pair).collect());
         let timing = &self.cluster.deployment;
-        let rest = format!(
+        let fields = format!(
             r#""src":"schism","dest":{name},"body":{{"type":"init","msg_id":0,"node_id":{name},"node_ids":{}}},"disk":{{{}}},"timing":{{"heartbeat_ms":{},"election_min_ms":{},"election_max_ms":{}}}"#,
-            names(self.host),
+            node_ids_json(self.host),
             disk.join(","),
             timing.heartbeat.as_millis(),
             timing.election.0.as_millis(),
             timing.election.1.as_millis(),
         );
-        self.event("init", &rest)
+        self.format_event("init", &fields)
     }
 
-    async fn receive(&mut self, letter: Option<Letter>, envelope: &Envelope) -> Result<(), End> {
-        match &letter {
-            Some(letter) => {
-                self.host.record(letter.delivered());
+    async fn receive(&mut self, meta: Option<MessageMeta>, envelope: &Envelope) -> Result<(), StopReason> {
+        match &meta {
+            Some(meta) => {
+                self.host.record(meta.deliver_event());
                 self.self_sends = 0;
             }
             None => {
                 self.self_sends += 1;
-                if self.self_sends > SELF_SENDS {
-                    return Err(
-                        format!("sends messages to itself without end, the last a {}", envelope.head.kind).into()
-                    );
+                if self.self_sends > MAX_SELF_SENDS {
+                    return Err(format!(
+                        "keeps sending messages to itself in an endless loop; the last had type {}",
+                        envelope.header.kind
+                    )
+                    .into());
                 }
             }
         }
-        let event = self.event("message", &members(envelope));
-        self.handle(&event, letter.as_ref()).await
+        let event = self.format_event("message", &json_members(envelope));
+        self.handle(&event, meta.as_ref()).await
     }
 
-    /// Hands over an event, and does what the node answers, in that order.
-    async fn handle(&mut self, event: &str, letter: Option<&Letter>) -> Result<(), End> {
-        let Answer { actions } = self.cluster.ask(self.host, &mut self.child, event)?;
+    /// Sends an event to the process and performs the resulting actions in order.
+    async fn handle(&mut self, event: &str, meta: Option<&MessageMeta>) -> Result<(), StopReason> {
+        let NodeOutput { actions } = self.cluster.send_event(self.host, &mut self.child, event)?;
         for action in actions {
             match action {
-                Action::Send(message) => {
+                NodeAction::Send(message) => {
                     let outbox =
                         Outbox { cluster: self.cluster, host: self.host, mailbox: self.mailbox, term: self.term };
-                    outbox.send(message, letter)?;
+                    outbox.send(message, meta)?;
                 }
-                Action::Timer { name, after_ms } => self.set_timer(name, after_ms),
-                Action::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,
-                Action::Sync => {
+                NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
+                NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,
+                NodeAction::Sync => {
                     self.host.sleep(self.host.disk_latency()).await;
                     self.disk.sync()?;
                 }
-                Action::Role { word, term } => {
+                NodeAction::Role { name: role_name, term } => {
                     self.term = term;
-                    let role = role(&word);
-                    if role == Role::Primary {
-                        self.cluster.leads(self.host, term);
+                    let role = parse_role(&role_name);
+                    if role == Role::Leader {
+                        self.cluster.record_leader(self.host, term);
                     }
-                    self.host.record_role(role, Scope::All, term);
-                    self.host.fabric().recorder().label(self.host.id(), &word);
+                    self.host.record_role(role, KeyScope::All, term);
+                    self.host.fabric().recorder().label_last_event(self.host.id(), &role_name);
                 }
-                Action::Log(text) => {
+                NodeAction::Log(text) => {
                     let t_ms = self.host.now_ns() / 1_000_000;
                     tracing::info!(target: "schism::nodes", "{} {t_ms} ms: {text}", self.host.name());
                 }
@@ -227,22 +231,22 @@ impl Life<'_> {
         Ok(())
     }
 
-    fn save(&mut self, key: String, value: Option<String>) -> Result<(), End> {
-        if let Some(most) = self.cluster.deployment.disk_bytes {
+    fn save(&mut self, key: String, value: Option<String>) -> Result<(), StopReason> {
+        if let Some(limit) = self.cluster.deployment.disk_bytes {
             let size = |value: usize| (key.len() + value) as u64;
             let freed = self.disk.read(|rows| rows.get(key.as_bytes()).map_or(0, |value| size(value.len())));
-            let wanted = self.saved_bytes - freed + value.as_ref().map_or(0, |value| size(value.len()));
-            if wanted > most {
+            let new_total = self.saved_bytes - freed + value.as_ref().map_or(0, |value| size(value.len()));
+            if new_total > limit {
                 return Err(
-                    format!("has saved {wanted} bytes, and its disk holds {most}: remove what is outdated").into()
+                    format!("saved {new_total} bytes, but its disk holds only {limit}; remove obsolete data").into()
                 );
             }
-            self.saved_bytes = wanted;
+            self.saved_bytes = new_total;
         }
         let row = key.into_bytes();
         let change = match value {
-            Some(value) => Change::Set { row, value: value.into_bytes() },
-            None => Change::Remove { first: row.clone(), last: row },
+            Some(value) => RowChange::Set { row, value: value.into_bytes() },
+            None => RowChange::Remove { first: row.clone(), last: row },
         };
         Ok(self.disk.write(vec![change])?)
     }
@@ -252,19 +256,19 @@ impl Life<'_> {
             self.timers.remove(&name);
             return;
         };
-        // A timer of 0 ms is due in the next step: otherwise a node that sets it again would stop time.
+        // A 0 ms timer fires in the next step. Otherwise a node that keeps resetting it would stop time.
         let after_ns = ((after_ms * 1e6) as u64).max(1);
         self.timers_set += 1;
         self.timers.insert(name, (self.host.local_ns() + after_ns, self.timers_set));
     }
 }
 
-/// The role that a node's word stands for: who acts on its own authority, who asks to, and everybody else.
-fn role(word: &str) -> Role {
-    match word.to_ascii_lowercase().as_str() {
-        "leader" | "primary" | "master" | "coordinator" | "active" => Role::Primary,
+/// Maps a role name reported by a node to leader, candidate or, by default, follower.
+fn parse_role(name: &str) -> Role {
+    match name.to_ascii_lowercase().as_str() {
+        "leader" | "primary" | "master" | "coordinator" | "active" => Role::Leader,
         "candidate" | "precandidate" | "pre-candidate" | "pre_candidate" => Role::Candidate,
-        _ => Role::Backup,
+        _ => Role::Follower,
     }
 }
 
@@ -273,8 +277,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_role_is_what_its_word_stands_for() {
-        assert_eq!(role("Leader"), Role::Primary);
-        assert_eq!(role("observer"), Role::Backup);
+    fn role_names_map_to_roles() {
+        assert_eq!(parse_role("Leader"), Role::Leader);
+        assert_eq!(parse_role("observer"), Role::Follower);
     }
 }

@@ -1,83 +1,95 @@
-//! What a node sends: to other nodes, to clients, to itself.
+//! Routes the messages that a node sends to other nodes, clients, services or itself.
 
-use super::Shared;
-use super::answer::{Envelope, Head, Message};
-use super::child::short;
-use super::mail::{Mailbox, Outgoing};
-use super::provided::is_service;
+use super::ClusterState;
+use super::builtin_services::is_service;
+use super::child::abbreviate;
+use super::mail::{Mailbox, OutgoingMessage};
+use super::output::{BodyHeader, Envelope, RawMessage};
 use schism::host::Host;
-use schism::host::carrier::Letter;
+use schism::host::network::MessageMeta;
 use schism::trace::{HostId, MessageKind};
 
-/// A node that sends.
+/// The sending side of a node.
 pub(crate) struct Outbox<'a> {
-    /// Its cluster.
-    pub cluster: &'a Shared,
-    /// Its host.
+    /// The cluster that the node belongs to.
+    pub cluster: &'a ClusterState,
+    /// The host of the node.
     pub host: &'a Host,
-    /// Where messages to itself go.
+    /// The node's own mailbox, for messages to itself.
     pub mailbox: &'a Mailbox,
-    /// The term that it has reported last.
+    /// The term that the node last reported.
     pub term: u64,
 }
 
 impl Outbox<'_> {
-    /// Sends a message, in the name that the program gives. `letter`: the one that is being handled.
+    /// Sends a message with the sender that the program specified. `meta` identifies the message being handled, if any.
     ///
     /// # Errors
-    /// When there is nobody of that name, or of the one to whom it goes.
-    pub(crate) fn send(&self, message: Message, letter: Option<&Letter>) -> Result<(), String> {
-        let (own, mail, fabric) = (self.host.name(), &self.cluster.mail, self.host.fabric());
-        let Message { from, to, body, head } = message;
+    /// Returns an error if the sender or the receiver is unknown.
+    pub(crate) fn send(&self, message: RawMessage, meta: Option<&MessageMeta>) -> Result<(), String> {
+        let (own_name, mail, fabric) = (self.host.name(), &self.cluster.mail, self.host.fabric());
+        let RawMessage { from, to, body, header } = message;
         let node = |name: &str| fabric.host(name).filter(|node| fabric.is_node(*node));
-        let src = from.unwrap_or_else(|| own.to_owned());
-        if node(&src).is_none() && mail.client(&src).is_none() && !is_service(&src) {
-            let body = short(body.get());
-            return Err(format!("sends as `{}`, which is neither a node nor a client: `{body}`", short(&src)));
+        let src = from.unwrap_or_else(|| own_name.to_owned());
+        if node(&src).is_none() && mail.client_host(&src).is_none() && !is_service(&src) {
+            let body = abbreviate(body.get());
+            return Err(format!("sends as `{}`, which is neither a node nor a client: `{body}`", abbreviate(&src)));
         }
-        let envelope = Envelope { src, dest: to, body, head };
+        let envelope = Envelope { src, dest: to, body, header };
         let to = envelope.dest.as_str();
-        if to == own {
-            self.mailbox.put(envelope);
+        if to == own_name {
+            self.mailbox.push_local(envelope);
             return Ok(());
         }
-        let cause = letter.map(|letter| letter.message);
+        let cause = meta.map(|meta| meta.message);
         let service = is_service(to).then_some(HostId::WORLD);
         if let Some(to) = node(to).or(service) {
-            let class = class(&envelope.head);
-            mail.send(fabric, self.host.id(), to, Outgoing { envelope, class, cause, place: None, term: 0 });
+            let class = classify(&envelope.header);
+            mail.send(
+                fabric,
+                self.host.id(),
+                to,
+                OutgoingMessage { envelope, class, cause, attempt_key: None, term: 0 },
+            );
             return Ok(());
         }
-        // What answers `init` has nobody to go to, and needs none.
+        // The response to `init` has no receiver and can be dropped.
         if to == "schism" {
             return Ok(());
         }
-        let Some(client) = mail.client(to) else {
-            let body = short(envelope.body.get());
-            return Err(format!("sends to `{}`, which is no node, client or service: `{body}`", short(to)));
+        let Some(client) = mail.client_host(to) else {
+            let body = abbreviate(envelope.body.get());
+            return Err(format!("sends to `{}`, which is not a node, client or service: `{body}`", abbreviate(to)));
         };
-        let place = self.acknowledge(&envelope);
+        let attempt_id = self.acknowledge(&envelope);
         let (class, term) = (MessageKind::RequestReply, self.term);
-        mail.send(fabric, self.host.id(), client, Outgoing { envelope, class, cause, place, term });
+        mail.send(
+            fabric,
+            self.host.id(),
+            client,
+            OutgoingMessage { envelope, class, cause, attempt_key: attempt_id, term },
+        );
         Ok(())
     }
 
-    /// Records that a client's operation is acknowledged, if that is what this answer says. Returns the attempt that it
-    /// answers, as the network names it.
+    /// Records the acknowledgement of a client operation unless the response is an error. Returns the network key of
+    /// the attempt that it responds to.
     fn acknowledge(&self, envelope: &Envelope) -> Option<u64> {
-        let number = envelope.head.in_reply_to?;
-        let (attempt, tag, key) =
-            self.cluster.mail.asked(&envelope.dest, number, |asked| (asked.attempt, asked.tag, asked.key))?;
-        if envelope.head.kind != "error" {
-            self.host.record_acknowledge(tag, key, self.term);
+        let msg_id = envelope.header.in_reply_to?;
+        let (attempt, request_id, key) = self
+            .cluster
+            .mail
+            .with_request(&envelope.dest, msg_id, |request| (request.attempt, request.request_id, request.key))?;
+        if envelope.header.kind != "error" {
+            self.host.record_acknowledge(request_id, key, self.term);
         }
-        Some(attempt.number())
+        Some(attempt.to_message_number())
     }
 }
 
-/// The kind that a message between nodes counts as, for faults that hit kinds: by words in its type.
-fn class(head: &Head) -> MessageKind {
-    const WORDS: [(&str, MessageKind); 8] = [
+/// Infers the kind of an inter-node message from keywords in its type, for faults that target specific kinds.
+fn classify(header: &BodyHeader) -> MessageKind {
+    const KEYWORDS: [(&str, MessageKind); 8] = [
         ("vote", MessageKind::Vote),
         ("snapshot", MessageKind::InstallSnapshot),
         ("append", MessageKind::AppendEntries),
@@ -87,26 +99,27 @@ fn class(head: &Head) -> MessageKind {
         ("gossip", MessageKind::AntiEntropy),
         ("sync", MessageKind::AntiEntropy),
     ];
-    let kind = head.kind.to_ascii_lowercase();
-    let found = WORDS.iter().find(|(word, _)| kind.contains(word)).map_or(MessageKind::Other, |(_, class)| *class);
-    let is_answer = ["_ok", "_reply", "_response", "_result", "_ack"].iter().any(|end| kind.ends_with(end));
-    if head.in_reply_to.is_some() || is_answer { found.reply() } else { found }
+    let kind = header.kind.to_ascii_lowercase();
+    let found =
+        KEYWORDS.iter().find(|(keyword, _)| kind.contains(keyword)).map_or(MessageKind::Other, |(_, class)| *class);
+    let is_response = ["_ok", "_reply", "_response", "_result", "_ack"].iter().any(|suffix| kind.ends_with(suffix));
+    if header.in_reply_to.is_some() || is_response { found.reply() } else { found }
 }
 
-/// What a node is told of a message: members of a JSON object.
-pub(crate) fn members(Envelope { src, dest, body, .. }: &Envelope) -> String {
-    format!(r#""src":{},"dest":{},"body":{}"#, quoted(src), quoted(dest), body.get())
+/// Formats a message as the members of a JSON object, without the braces.
+pub(crate) fn json_members(Envelope { src, dest, body, .. }: &Envelope) -> String {
+    format!(r#""src":{},"dest":{},"body":{}"#, json_string(src), json_string(dest), body.get())
 }
 
-/// The names of all nodes as a JSON array.
-pub(crate) fn names(host: &Host) -> String {
-    let names: Vec<String> = host.nodes().iter().map(|node| quoted(node)).collect();
+/// Returns the names of all nodes as a JSON array.
+pub(crate) fn node_ids_json(host: &Host) -> String {
+    let names: Vec<String> = host.nodes().iter().map(|node| json_string(node)).collect();
     format!("[{}]", names.join(","))
 }
 
-/// A text as JSON.
-pub(crate) fn quoted(text: &str) -> String {
-    serde_json::to_string(text).expect("text is JSON")
+/// Encodes `text` as a JSON string.
+pub(crate) fn json_string(text: &str) -> String {
+    serde_json::to_string(text).expect("strings always serialize to JSON")
 }
 
 #[cfg(test)]
@@ -114,12 +127,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_counts_as_the_kind_that_its_type_names() {
-        let head = |kind: &str, in_reply_to| Head { kind: kind.into(), msg_id: None, in_reply_to };
-        assert_eq!(class(&head("request_vote", None)), MessageKind::Vote);
-        assert_eq!(class(&head("request_vote_reply", None)), MessageKind::VoteReply);
-        assert_eq!(class(&head("AppendEntries", None)), MessageKind::AppendEntries);
-        assert_eq!(class(&head("AppendEntries", Some(3))), MessageKind::AppendEntriesReply);
-        assert_eq!(class(&head("topology", None)), MessageKind::Other);
+    fn message_kind_is_inferred_from_its_type() {
+        let head = |kind: &str, in_reply_to| BodyHeader { kind: kind.into(), msg_id: None, in_reply_to };
+        assert_eq!(classify(&head("request_vote", None)), MessageKind::Vote);
+        assert_eq!(classify(&head("request_vote_reply", None)), MessageKind::VoteReply);
+        assert_eq!(classify(&head("AppendEntries", None)), MessageKind::AppendEntries);
+        assert_eq!(classify(&head("AppendEntries", Some(3))), MessageKind::AppendEntriesReply);
+        assert_eq!(classify(&head("topology", None)), MessageKind::Other);
     }
 }

@@ -1,4 +1,4 @@
-//! Simulated time that goes no faster than time itself, for processes that go by their own clocks.
+//! Throttles simulated time to real time, for processes that use the system clock.
 
 use super::process_group::ProcessGroup;
 use schism::host::Host;
@@ -9,55 +9,55 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How far simulated time may be behind and still catch up. What is beyond that is lost: clients that hurried would give
-/// nodes no time to answer.
-const CATCH_UP: Duration = Duration::from_millis(50);
+/// The maximum lag that simulated time may make up. Any further lag is dropped, because clients that run faster than
+/// real time would leave the nodes no time to respond.
+const MAX_CATCH_UP: Duration = Duration::from_millis(50);
 
-/// Holds the simulator back, and stops the processes that are paused.
+/// Throttles the simulator to real time and suspends the processes of paused nodes.
 #[derive(Default)]
 pub(crate) struct Pacer {
-    state: Mutex<State>,
+    state: Mutex<PacerState>,
 }
 
 #[derive(Default)]
-struct State {
-    /// When simulated time began, by the machine's clock.
-    begun: Option<Instant>,
-    watched: BTreeMap<HostId, Watched>,
+struct PacerState {
+    /// The wall-clock instant that corresponds to simulated time zero.
+    epoch: Option<Instant>,
+    process: BTreeMap<HostId, PacedProcess>,
 }
 
-struct Watched {
+struct PacedProcess {
     host: Host,
     group: Arc<Mutex<ProcessGroup>>,
     is_paused: bool,
 }
 
 impl Pacer {
-    /// A process of a node has started.
-    pub(crate) fn watch(&self, host: &Host, group: Arc<Mutex<ProcessGroup>>) {
-        lock(&self.state).watched.insert(host.id(), Watched { host: host.clone(), group, is_paused: false });
+    /// Registers a newly started node process.
+    pub(crate) fn register(&self, host: &Host, group: Arc<Mutex<ProcessGroup>>) {
+        lock(&self.state).process.insert(host.id(), PacedProcess { host: host.clone(), group, is_paused: false });
     }
 
-    /// Waits until the time of the simulator's next step has come; at once if no process is watched.
+    /// Sleeps until real time reaches the simulator's next step. Returns immediately if no process is registered.
     pub(crate) fn step(&self) {
         let wait = {
             let state = &mut *lock(&self.state);
-            let Some(first) = state.watched.values().next() else { return };
+            let Some(first) = state.process.values().next() else { return };
             let simulated = Duration::from_nanos(first.host.now_ns());
-            for watched in state.watched.values_mut() {
+            for watched in state.process.values_mut() {
                 let is_paused = watched.host.fabric().gate(watched.host.id()).is_paused();
                 if is_paused != watched.is_paused {
                     watched.is_paused = is_paused;
-                    lock(&watched.group).pause(is_paused);
+                    lock(&watched.group).set_paused(is_paused);
                 }
             }
             let now = Instant::now();
-            let begun = state.begun.get_or_insert(now - simulated);
-            let passed = now.duration_since(*begun);
-            if passed > simulated + CATCH_UP {
-                *begun = now - simulated - CATCH_UP;
+            let epoch = state.epoch.get_or_insert(now - simulated);
+            let elapsed = now.duration_since(*epoch);
+            if elapsed > simulated + MAX_CATCH_UP {
+                *epoch = now - simulated - MAX_CATCH_UP;
             }
-            simulated.saturating_sub(passed)
+            simulated.saturating_sub(elapsed)
         };
         thread::sleep(wait);
     }

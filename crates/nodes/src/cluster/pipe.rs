@@ -1,5 +1,5 @@
-//! This end of a pipe to a process. What has left the process's group may hold the other end after the process was ended, as
-//! long as it likes: nobody waits for that.
+//! The simulator's end of a pipe to a process. A descendant that has left the process group can keep the other end open
+//! indefinitely, so I/O stops blocking once the process has been killed.
 
 #[cfg(unix)]
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -7,39 +7,41 @@ use std::io::{self, ErrorKind, Read, Write};
 #[cfg(unix)]
 use std::os::fd::AsFd as Handle;
 #[cfg(windows)]
-use std::os::windows::io::AsHandle as Handle;
+use std::os::windows::io::AsHandle as SimulatedDiskHandle;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How often it is looked whether the process has been ended meanwhile.
-const LOOK: Duration = Duration::from_millis(100);
-/// The most that is still read then, in bytes. More does not fit into a pipe: it was written later, and by somebody else.
-const LEFT: usize = 1 << 20;
+/// The interval between checks for whether the process has been killed.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of bytes read after the process was killed. A pipe buffer holds no more, so any excess was
+/// written later by another process.
+const MAX_DRAIN_BYTES: usize = 1 << 20;
 
-/// One end, for as long as the process is wanted.
+/// One end of a pipe that stops blocking once its process has been killed.
 pub(crate) struct Pipe<T> {
     end: T,
-    is_over: Arc<AtomicBool>,
-    left: usize,
+    is_terminated: Arc<AtomicBool>,
+    drain_budget: usize,
 }
 
 impl<T: Handle> Pipe<T> {
-    /// An end that is given up once `is_over` is set, which is when the process has been ended.
-    pub(crate) fn new(end: T, is_over: &Arc<AtomicBool>) -> Pipe<T> {
-        Pipe { end, is_over: is_over.clone(), left: LEFT }
+    /// Wraps a pipe end. The flag must be set when the process is killed.
+    pub(crate) fn new(end: T, is_terminated: &Arc<AtomicBool>) -> Pipe<T> {
+        Pipe { end, is_terminated: is_terminated.clone(), drain_budget: MAX_DRAIN_BYTES }
     }
 
-    /// Whether there is something to read within this time, if only the end. Elsewhere than on Unix a read alone can tell.
-    pub(crate) fn has_more(&self, wait: Duration) -> bool {
+    /// Returns `true` if data or end of file becomes available within `wait`. Always returns `true` on non-Unix
+    /// platforms.
+    pub(crate) fn is_readable(&self, wait: Duration) -> bool {
         self.is_ready(true, wait)
     }
 
     #[cfg(unix)]
-    fn is_ready(&self, reads: bool, wait: Duration) -> bool {
-        let flags = if reads { PollFlags::IN } else { PollFlags::OUT };
+    fn is_ready(&self, for_reading: bool, wait: Duration) -> bool {
+        let flags = if for_reading { PollFlags::IN } else { PollFlags::OUT };
         let wait = Timespec { tv_sec: wait.as_secs() as i64, tv_nsec: i64::from(wait.subsec_nanos()) };
-        // An error is one of the read or write that follows.
+        // Treat errors as ready: the following read or write reports them.
         !matches!(poll(&mut [PollFd::new(&self.end, flags)], Some(&wait)), Ok(0))
     }
 
@@ -50,30 +52,30 @@ impl<T: Handle> Pipe<T> {
 }
 
 impl<T: Handle + Write> Pipe<T> {
-    /// An end to write to: as much at a time as there is room for.
+    /// Wraps the write end of a pipe and makes it non-blocking.
     ///
     /// # Errors
-    /// When the system refuses.
-    pub(crate) fn to_write(end: T, is_over: &Arc<AtomicBool>) -> io::Result<Pipe<T>> {
+    /// Returns an error if the pipe cannot be made non-blocking.
+    pub(crate) fn new_writer(end: T, is_terminated: &Arc<AtomicBool>) -> io::Result<Pipe<T>> {
         #[cfg(unix)]
         rustix::io::ioctl_fionbio(&end, true)?;
-        Ok(Pipe::new(end, is_over))
+        Ok(Pipe::new(end, is_terminated))
     }
 }
 
 impl<T: Handle + Read> Read for Pipe<T> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while !self.is_ready(true, LOOK) {
-            if self.is_over.load(Ordering::SeqCst) {
+        while !self.is_ready(true, POLL_INTERVAL) {
+            if self.is_terminated.load(Ordering::SeqCst) {
                 return Ok(0);
             }
         }
-        if !self.is_over.load(Ordering::SeqCst) {
+        if !self.is_terminated.load(Ordering::SeqCst) {
             return self.end.read(buffer);
         }
-        let most = buffer.len().min(self.left);
-        let read = self.end.read(&mut buffer[..most])?;
-        self.left -= read;
+        let limit = buffer.len().min(self.drain_budget);
+        let read = self.end.read(&mut buffer[..limit])?;
+        self.drain_budget -= read;
         Ok(read)
     }
 }
@@ -85,7 +87,7 @@ impl<T: Handle + Write> Write for Pipe<T> {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 written => return written,
             }
-            if !self.is_ready(false, LOOK) && self.is_over.load(Ordering::SeqCst) {
+            if !self.is_ready(false, POLL_INTERVAL) && self.is_terminated.load(Ordering::SeqCst) {
                 return Err(ErrorKind::BrokenPipe.into());
             }
         }

@@ -1,9 +1,9 @@
-//! A process with all that it has started, which ends when nobody needs it: at the latest with this process, however that
-//! ends.
+//! A process and its descendants, which are killed on request or, at the latest, when this process exits for any
+//! reason.
 
-use super::Broken;
+use super::EnvironmentError;
 #[cfg(unix)]
-use super::guard::Guarded;
+use super::guard::GuardedGroup;
 use super::pipe::Pipe;
 #[cfg(unix)]
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
@@ -12,90 +12,92 @@ use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitSta
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// The variable that no program gets to see: the salt of a course's held-out seeds.
-pub(crate) const SALT: &str = "SCHISM_COURSE_SALT";
+/// The environment variable with the salt of a course's held-out seeds. It is never passed to node programs.
+pub(crate) const SALT_VAR: &str = "SCHISM_COURSE_SALT";
 
-/// The three streams of a process.
-pub(crate) type Streams = (Pipe<ChildStdin>, Pipe<ChildStdout>, Pipe<ChildStderr>);
+/// The standard input, output and error of a process.
+pub(crate) type StdioPipes = (Pipe<ChildStdin>, Pipe<ChildStdout>, Pipe<ChildStderr>);
 
-/// How programs are started in a sandbox.
+/// A wrapper that starts programs in a sandbox.
 pub(crate) struct Launcher {
-    /// What stands before each command line.
-    pub words: Vec<String>,
-    /// Starts the whole.
+    /// The arguments prepended to every command line.
+    pub prefix: Vec<String>,
+    /// The function that spawns the complete command.
     pub spawn: fn(&mut Command) -> io::Result<Child>,
 }
 
 static LAUNCHER: OnceLock<Launcher> = OnceLock::new();
 
-/// From now on all programs are started in this way.
-pub(crate) fn launch_by(launcher: Launcher) {
+/// Sets the launcher for all subsequently started programs. Only the first call has an effect.
+pub(crate) fn set_launcher(launcher: Launcher) {
     LAUNCHER.get_or_init(|| launcher);
 }
 
-/// A running process, and the group of processes that it leads (on Unix).
+/// A running process and, on Unix, the process group that it leads.
 pub(crate) struct ProcessGroup {
     process: Child,
-    /// Until it has been ended.
+    /// The registration with the guard, or `None` once the group has been killed.
     #[cfg(unix)]
-    guarded: Option<Guarded>,
-    /// Whether it has been ended; its pipes know, too.
-    is_over: Arc<AtomicBool>,
+    guarded: Option<GuardedGroup>,
+    /// Whether the group has been killed. Shared with the pipes.
+    is_terminated: Arc<AtomicBool>,
 }
 
 impl ProcessGroup {
-    /// Starts a process of this command line for a node, and returns its streams.
+    /// Spawns the process for `node` from a command line and returns it with its pipes.
     ///
     /// # Errors
-    /// When there is no such program, or it cannot be started.
-    pub(crate) fn start(words: &[String], node: &str) -> Result<(ProcessGroup, Streams), Broken> {
+    /// Returns an error if the program does not exist or cannot be started.
+    pub(crate) fn spawn(argv: &[String], node: &str) -> Result<(ProcessGroup, StdioPipes), EnvironmentError> {
         let launcher = LAUNCHER.get();
-        let mut line = launcher.map_or(&[][..], |launcher| &launcher.words).iter().chain(words);
-        let mut command = Command::new(line.next().expect("a command line has a word"));
+        let mut line = launcher.map_or(&[][..], |launcher| &launcher.prefix).iter().chain(argv);
+        let mut command = Command::new(line.next().expect("the command line is not empty"));
         command.args(line).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        // Python's order of a set of strings would differ from run to run.
+        // Without a fixed hash seed, Python iterates over sets of strings in a different order in each run.
         command.env("PYTHONHASHSEED", "0").env("SCHISM_NODE", node);
-        // What decides which seeds a class does not know is none of its programs' business.
-        command.env_remove(SALT);
+        // Graded programs must not be able to derive the held-out seeds.
+        command.env_remove(SALT_VAR);
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let spawn = launcher.map_or(Command::spawn as fn(&mut Command) -> io::Result<Child>, |launcher| launcher.spawn);
         let mut process = spawn(&mut command).map_err(|error| match error.kind() {
-            ErrorKind::NotFound => Broken(format!(
-                "there is no program `{}` on this machine: install it, put it on the PATH, or name it by its path",
-                words[0]
+            ErrorKind::NotFound => EnvironmentError(format!(
+                "program `{}` not found; install it, add it to PATH or specify its full path",
+                argv[0]
             )),
-            _ => Broken(format!("`{}` cannot be started: {error}", words.join(" "))),
+            _ => EnvironmentError(format!("cannot start `{}`: {error}", argv.join(" "))),
         })?;
         let streams = (process.stdin.take(), process.stdout.take(), process.stderr.take());
         let (Some(stdin), Some(stdout), Some(stderr)) = streams else { unreachable!("all three streams are pipes") };
         #[cfg(unix)]
-        let guarded = Some(Guarded::new(Pid::from_child(&process)));
-        let is_over = Arc::default();
-        let stdin = Pipe::to_write(stdin, &is_over).map_err(|error| Broken(format!("a pipe to a node: {error}")))?;
-        let streams = (stdin, Pipe::new(stdout, &is_over), Pipe::new(stderr, &is_over));
+        let guarded = Some(GuardedGroup::new(Pid::from_child(&process)));
+        let is_terminated = Arc::default();
+        let stdin = Pipe::new_writer(stdin, &is_terminated)
+            .map_err(|error| EnvironmentError(format!("cannot set up the pipe to a node: {error}")))?;
+        let streams = (stdin, Pipe::new(stdout, &is_terminated), Pipe::new(stderr, &is_terminated));
         let group = ProcessGroup {
             process,
             #[cfg(unix)]
             guarded,
-            is_over,
+            is_terminated,
         };
         Ok((group, streams))
     }
 
-    /// Whether the process has ended. It is not waited for: its number stays its own, and its group can be killed.
-    pub(crate) fn has_ended(&mut self) -> bool {
+    /// Returns `true` if the process has exited. Does not reap it, so its ID stays reserved and its group can still be
+    /// killed.
+    pub(crate) fn has_exited(&mut self) -> bool {
         #[cfg(unix)]
         {
-            let ends = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
-            self.guarded.is_none() || !matches!(waitid(WaitId::Pid(Pid::from_child(&self.process)), ends), Ok(None))
+            let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
+            self.guarded.is_none() || !matches!(waitid(WaitId::Pid(Pid::from_child(&self.process)), options), Ok(None))
         }
         #[cfg(not(unix))]
         !matches!(self.process.try_wait(), Ok(None))
     }
 
-    /// Stops all of it, or lets it go on. On other systems than Unix it goes on.
-    pub(crate) fn pause(&self, is_paused: bool) {
+    /// Suspends or resumes the whole group. Does nothing on non-Unix platforms.
+    pub(crate) fn set_paused(&self, is_paused: bool) {
         #[cfg(unix)]
         if self.guarded.is_some() {
             let signal = if is_paused { Signal::STOP } else { Signal::CONT };
@@ -105,11 +107,11 @@ impl ProcessGroup {
         let _ = is_paused;
     }
 
-    /// Kills what is left of it, and says how the process ended.
+    /// Kills the remaining processes of the group and returns the exit status of the leader.
     ///
     /// # Errors
-    /// When that is not known.
-    pub(crate) fn end(&mut self) -> io::Result<ExitStatus> {
+    /// Returns an error if waiting for the process fails.
+    pub(crate) fn terminate(&mut self) -> io::Result<ExitStatus> {
         #[cfg(unix)]
         if let Some(guarded) = self.guarded.take() {
             guarded.kill();
@@ -117,7 +119,7 @@ impl ProcessGroup {
         #[cfg(not(unix))]
         let _ = self.process.kill();
         let status = self.process.wait();
-        self.is_over.store(true, Ordering::SeqCst);
+        self.is_terminated.store(true, Ordering::SeqCst);
         status
     }
 }

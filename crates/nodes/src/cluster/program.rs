@@ -1,11 +1,11 @@
-//! A program whose processes are nodes, and what they are asked.
+//! The external program that implements the nodes, and the workload that it serves.
 
-use super::{Broken, child};
+use super::{EnvironmentError, child};
 use schism::run::SystemError;
 use serde::{Deserialize, Serialize};
 
-/// What the nodes are asked, and how their answers are judged. The names are Maelstrom's, and so are the messages
-/// (its `doc/workloads.md`).
+/// The service that the nodes implement, which determines the client requests and how the responses are checked. Names
+/// and messages follow Maelstrom's `doc/workloads.md`.
 #[derive(
     Debug,
     Clone,
@@ -21,73 +21,75 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
-pub enum Service {
-    /// A register for each key: `read`, `write`, `cas`. Judged as the store is.
+pub enum NodeService {
+    /// A register per key with `read`, `write` and `cas`. Checked like the built-in key-value store.
     #[default]
     LinKv,
-    /// Every `echo` comes back as it was sent.
+    /// Every `echo` request is returned unchanged.
     Echo,
-    /// Every `generate` gets an id that no other got.
+    /// Every `generate` request returns a distinct ID.
     UniqueIds,
-    /// What was `broadcast` is, in the end, in every node's answer to `read`, and nothing else ever is.
+    /// Every `broadcast` message eventually appears in every node's `read` response, and no other message ever does.
     Broadcast,
-    /// The same of a set to which elements are `add`ed.
+    /// A grow-only set with `add` and `read`. Checked like `broadcast`.
     GSet,
-    /// The sum of what was `add`ed: every `read` lies within what may have been added, and in the end at every node's.
+    /// A grow-only counter. Every `read` is consistent with the `add` requests that may have taken effect, and all
+    /// nodes eventually converge.
     GCounter,
-    /// The same, and less than nothing may be added.
+    /// Like `g-counter`, but deltas may be negative.
     PnCounter,
-    /// A `txn` reads lists and appends to lists, in one step: as isolated as the scenario's workload has it.
+    /// A `txn` atomically reads and appends to lists. The scenario's workload sets the isolation level to check.
     TxnListAppend,
-    /// A leader says in which term it leads, and no two nodes lead in one. Not one of Maelstrom's.
+    /// Leaders report their term, and each term has at most one leader. This is not a Maelstrom workload.
     Leader,
 }
 
-impl Service {
-    /// The name in files and commands.
+impl NodeService {
+    /// Returns the name used in files and on the command line.
     pub fn name(self) -> &'static str {
         self.into()
     }
 
-    /// All names.
+    /// Returns the names of all services.
     pub(crate) fn names() -> Vec<&'static str> {
-        <Service as strum::VariantNames>::VARIANTS.to_vec()
+        <NodeService as strum::VariantNames>::VARIANTS.to_vec()
     }
 }
 
-/// Whose clock a program's processes go by.
+/// The clock that a program's processes use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Pace {
-    /// The simulator's: they do nothing between two events, and a run is a function of the seed.
+pub enum ClockMode {
+    /// Simulated time. Processes are idle between events, so a run is determined by its seed.
     #[default]
     Lockstep,
-    /// Their own, as Maelstrom's nodes do: simulated time waits for the machine's, and two runs of a seed may differ.
+    /// Real time, as in Maelstrom. The simulation is throttled to the system clock, and two runs of a seed may differ.
     RealTime,
 }
 
 /// A program whose processes are the nodes of a cluster.
 #[derive(Debug)]
-pub(crate) struct Program {
-    /// The name of its system, which has the command line in it.
+pub(crate) struct NodeProgram {
+    /// The name of the system, which includes the command line.
     pub name: String,
-    /// The command line; the first word is the program.
-    pub words: Vec<String>,
-    /// What its nodes are asked.
-    pub service: Service,
-    /// Whose clock its processes go by.
-    pub pace: Pace,
+    /// The command line, starting with the executable.
+    pub argv: Vec<String>,
+    /// The service that the nodes implement.
+    pub service: NodeService,
+    /// The clock that the processes use.
+    pub clock_mode: ClockMode,
 }
 
-/// The first event of a cluster of one: in lockstep, and for a node that is written for Maelstrom.
-const FIRST: [&str; 2] = [
+/// The `init` event of a single-node cluster, for lockstep and for Maelstrom nodes respectively.
+const INIT_EVENTS: [&str; 2] = [
     r#"{"event":"init","now_ms":0.000,"random":1,"src":"schism","dest":"n1","body":{"type":"init","msg_id":0,"node_id":"n1","node_ids":["n1"]},"disk":{},"timing":{"heartbeat_ms":150,"election_min_ms":750,"election_max_ms":1500}}"#,
     r#"{"id":0,"src":"schism","dest":"n1","body":{"msg_id":1,"type":"init","node_id":"n1","node_ids":["n1"]}}"#,
 ];
 
-impl Program {
-    /// Whether a process of it can be started on this machine, and does not end at once.
-    pub(crate) fn starts(&self) -> Result<(), SystemError> {
-        let event = FIRST[usize::from(self.pace == Pace::RealTime)];
-        child::starts(&self.words, &format!("{event}\n")).map_err(|Broken(why)| SystemError::DoesNotStart(why))
+impl NodeProgram {
+    /// Checks that the program can be started on this machine and does not exit immediately.
+    pub(crate) fn check_startup(&self) -> Result<(), SystemError> {
+        let event = INIT_EVENTS[usize::from(self.clock_mode == ClockMode::RealTime)];
+        child::check_startup(&self.argv, &format!("{event}\n"))
+            .map_err(|EnvironmentError(reason)| SystemError::StartFailed(reason))
     }
 }

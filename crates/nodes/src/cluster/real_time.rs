@@ -1,17 +1,17 @@
-//! One life of a node that is written for Maelstrom: it has threads and timers of its own, goes by its own clock, and says
-//! what it wants when it wants. The simulator carries its messages, and goes no faster than time does (`pace`).
+//! The event loop of a node written for Maelstrom. Such a node has its own threads, timers and clock, and may send
+//! messages at any time. The simulator delivers its messages and is throttled to real time (see `pace`).
 //!
-//! Such a run is no function of the seed: what a node says when depends on the machine.
+//! These runs are not deterministic, because the timing of a node's messages depends on the machine.
 
-use super::answer::{self, Action, Answer, Message};
-use super::child::patience;
-use super::child::{LINE_BYTES, LINES, short};
+use super::child::response_timeout;
+use super::child::{MAX_LINE_BYTES, MAX_LINES_PER_EVENT, abbreviate};
 use super::mail::Mailbox;
-use super::outbox::{Outbox, members, names, quoted};
+use super::outbox::{Outbox, json_members, json_string, node_ids_json};
+use super::output::{self, NodeAction, NodeOutput, RawMessage};
 use super::process_group::ProcessGroup;
-use super::program::Service;
-use super::stderr::StandardError;
-use super::{Broken, Shared};
+use super::program::NodeService;
+use super::stderr::StderrCapture;
+use super::{ClusterState, EnvironmentError};
 use schism::host::Host;
 use schism::host::lock;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -20,71 +20,79 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// After how much simulated time it is looked again whether a node has said something: in the simulator's next step.
-const LOOK: Duration = Duration::from_millis(1);
-/// How long a process whose output has ended may take to end.
-const FAREWELL: Duration = Duration::from_secs(3);
+/// The simulated time between checks for node output: one simulator step.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The time that a process may take to exit after its output has closed.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A running process. It is killed when this is dropped.
+/// A running Maelstrom node process, which is killed on drop.
 pub(crate) struct RealTimeChild {
     group: Arc<Mutex<ProcessGroup>>,
-    /// What it is told, on the way: a process that does not read stops nobody.
-    told: Sender<String>,
-    /// What it has said, line by line.
-    said: Receiver<Result<String, String>>,
-    stderr: StandardError,
-    patience: Duration,
-    begun: Instant,
+    /// Lines queued for standard input. The queue is unbounded so that a process that does not read cannot block the
+    /// simulator.
+    stdin_tx: Sender<String>,
+    /// Lines read from standard output.
+    stdout_rx: Receiver<Result<String, String>>,
+    stderr: StderrCapture,
+    timeout: Duration,
+    started_at: Instant,
 }
 
 impl RealTimeChild {
-    /// Starts a process of this command line.
+    /// Spawns the process for `node` from a command line.
     ///
     /// # Errors
-    /// When there is no such program, or it cannot be started.
-    pub(crate) fn start(words: &[String], node: &str) -> Result<RealTimeChild, Broken> {
-        let patience = patience().map_err(Broken)?;
-        let (group, (stdin, stdout, stderr)) = ProcessGroup::start(words, node)?;
-        let (told, telling) = channel();
-        thread::spawn(move || write(stdin, &telling));
-        let (saying, said) = sync_channel(LINES);
-        thread::spawn(move || read(stdout, &saying));
-        let stderr = StandardError::of(stderr);
-        Ok(RealTimeChild { group: Arc::new(Mutex::new(group)), told, said, stderr, patience, begun: Instant::now() })
+    /// Returns an error if the program does not exist or cannot be started.
+    pub(crate) fn spawn(argv: &[String], node: &str) -> Result<RealTimeChild, EnvironmentError> {
+        let timeout = response_timeout().map_err(EnvironmentError)?;
+        let (group, (stdin, stdout, stderr)) = ProcessGroup::spawn(argv, node)?;
+        let (stdin_tx, stdin_rx) = channel();
+        thread::spawn(move || write_lines(stdin, &stdin_rx));
+        let (stdout_tx, stdout_rx) = sync_channel(MAX_LINES_PER_EVENT);
+        thread::spawn(move || read_lines(stdout, &stdout_tx));
+        let stderr = StderrCapture::new(stderr);
+        Ok(RealTimeChild {
+            group: Arc::new(Mutex::new(group)),
+            stdin_tx,
+            stdout_rx,
+            stderr,
+            timeout,
+            started_at: Instant::now(),
+        })
     }
 
-    fn tell(&self, line: String) {
-        // One that reads no more is about to end, which is seen where it is read.
-        let _ = self.told.send(line);
+    fn send_line(&self, line: String) {
+        // If the process no longer reads, it is about to exit, which the reading side detects.
+        let _ = self.stdin_tx.send(line);
     }
 
-    /// The next line that it has said; `None`: nothing more yet. An error says why it is of no use any more.
-    fn next(&self, host: &Host) -> Result<Option<String>, String> {
-        match self.said.try_recv() {
+    /// Returns the next output line, or `None` if there is none yet. Returns an error if the process has failed.
+    fn try_recv_line(&self, host: &Host) -> Result<Option<String>, String> {
+        match self.stdout_rx.try_recv() {
             Ok(line) => line.map(Some),
             Err(TryRecvError::Empty) => Ok(None),
-            Err(TryRecvError::Disconnected) => Err(self.ending(&format!("{} ms", host.now_ns() / 1_000_000))),
+            Err(TryRecvError::Disconnected) => Err(self.describe_exit(&format!("{} ms", host.now_ns() / 1_000_000))),
         }
     }
 
-    /// How it ended.
-    fn ending(&self, at: &str) -> String {
-        let begun = Instant::now();
-        while begun.elapsed() < FAREWELL && !lock(&self.group).has_ended() {
-            thread::sleep(LOOK);
+    /// Waits for the process to exit and describes the exit.
+    fn describe_exit(&self, at: &str) -> String {
+        let started_at = Instant::now();
+        while started_at.elapsed() < EXIT_TIMEOUT && !lock(&self.group).has_exited() {
+            thread::sleep(POLL_INTERVAL);
         }
-        let ended = lock(&self.group).end();
-        self.stderr.after(ended, at, FAREWELL)
+        let status = lock(&self.group).terminate();
+        self.stderr.describe_exit(status, at, EXIT_TIMEOUT)
     }
 }
 
 impl Drop for RealTimeChild {
     fn drop(&mut self) {
-        let _ = lock(&self.group).end();
+        let _ = lock(&self.group).terminate();
     }
 }
 
-fn write(mut stdin: impl Write, lines: &Receiver<String>) {
+fn write_lines(mut stdin: impl Write, lines: &Receiver<String>) {
     while let Ok(line) = lines.recv() {
         if stdin.write_all(line.as_bytes()).and_then(|()| stdin.flush()).is_err() {
             return;
@@ -92,117 +100,123 @@ fn write(mut stdin: impl Write, lines: &Receiver<String>) {
     }
 }
 
-/// Reads until the output ends, or a line is too long.
-fn read(stdout: impl Read, lines: &SyncSender<Result<String, String>>) {
+/// Forwards lines until the output ends or a line is too long.
+fn read_lines(stdout: impl Read, lines: &SyncSender<Result<String, String>>) {
     let mut reader = BufReader::new(stdout);
     loop {
         let mut line = Vec::new();
-        let read = (&mut reader).take(LINE_BYTES as u64 + 1).read_until(b'\n', &mut line);
-        let said = match read {
-            _ if line.len() > LINE_BYTES => Err(format!("wrote a line of more than {} MiB", LINE_BYTES >> 20)),
+        let read = (&mut reader).take(MAX_LINE_BYTES as u64 + 1).read_until(b'\n', &mut line);
+        let result = match read {
+            _ if line.len() > MAX_LINE_BYTES => Err(format!("wrote a line of more than {} MiB", MAX_LINE_BYTES >> 20)),
             Ok(_) if line.last() == Some(&b'\n') => Ok(String::from_utf8_lossy(&line).trim().to_owned()),
             _ => return,
         };
-        let is_over = said.is_err();
-        if lines.send(said).is_err() || is_over {
+        let is_error = result.is_err();
+        if lines.send(result).is_err() || is_error {
             return;
         }
     }
 }
 
-/// Runs a node's process until it is killed, or ends by itself: then it starts again a second later.
-pub(crate) async fn run(cluster: Arc<Shared>, host: Host, first: Result<RealTimeChild, Broken>) {
-    let mailbox = cluster.mail.open(&host);
-    let why = match first {
+/// Runs a node's process until its host crashes. If the process exits or violates the protocol, that is reported as a
+/// panic of the node.
+pub(crate) async fn run(cluster: Arc<ClusterState>, host: Host, first: Result<RealTimeChild, EnvironmentError>) {
+    let mailbox = cluster.mail.open_mailbox(&host);
+    let reason = match first {
         Ok(process) => {
-            cluster.pacer.watch(&host, process.group.clone());
-            live(&cluster, &host, &process, &mailbox).await
+            cluster.pacer.register(&host, process.group.clone());
+            run_process(&cluster, &host, &process, &mailbox).await
         }
         Err(broken) => Err(broken),
     };
-    match why {
-        Ok(why) => host.fabric().panicked(host.id(), format!("`{}` {why}", cluster.program.words.join(" "))),
-        Err(Broken(why)) => cluster.break_off(format!("{}: {why}", host.name())),
+    match reason {
+        Ok(reason) => host.fabric().report_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" "))),
+        Err(EnvironmentError(reason)) => cluster.abort(format!("{}: {reason}", host.name())),
     }
     std::future::pending::<()>().await;
 }
 
-/// Returns why the process is of no use any more; an error says why the run is not.
-async fn live(cluster: &Shared, host: &Host, process: &RealTimeChild, mailbox: &Mailbox) -> Result<String, Broken> {
+/// Exchanges messages with the process until it fails, and returns the reason. An error aborts the run.
+async fn run_process(
+    cluster: &ClusterState,
+    host: &Host,
+    process: &RealTimeChild,
+    mailbox: &Mailbox,
+) -> Result<String, EnvironmentError> {
     let outbox = Outbox { cluster, host, mailbox, term: 0 };
-    let (mut is_ready, mut told) = (false, 0);
-    let mut tell = |envelope: &str| {
-        process.tell(format!("{{\"id\":{told},{envelope}}}\n"));
-        told += 1;
+    let (mut is_ready, mut next_id) = (false, 0);
+    let mut send = |envelope: &str| {
+        process.send_line(format!("{{\"id\":{next_id},{envelope}}}\n"));
+        next_id += 1;
     };
-    tell(&of_the_setting(
+    send(&setup_message(
         host,
         1,
-        &format!(r#""type":"init","node_id":{},"node_ids":{}"#, quoted(host.name()), names(host)),
+        &format!(r#""type":"init","node_id":{},"node_ids":{}"#, json_string(host.name()), node_ids_json(host)),
     ));
     loop {
-        for _ in 0..LINES {
-            let line = match process.next(host) {
+        for _ in 0..MAX_LINES_PER_EVENT {
+            let line = match process.try_recv_line(host) {
                 Ok(Some(line)) => line,
                 Ok(None) => break,
-                Err(why) => return Ok(why),
+                Err(reason) => return Ok(reason),
             };
-            let message = match message(&line) {
+            let message = match parse_message(&line) {
                 Ok(message) => message,
-                Err(why) => return Ok(format!("wrote a line that {why}: `{}`", short(&line))),
+                Err(reason) => return Ok(format!("wrote a line that {reason}: `{}`", abbreviate(&line))),
             };
-            if message.head.kind == "init_ok" && !is_ready {
+            if message.header.kind == "init_ok" && !is_ready {
                 is_ready = true;
-                if cluster.program.service == Service::Broadcast {
-                    tell(&of_the_setting(host, 2, &format!(r#""type":"topology","topology":{}"#, topology(host))));
+                if cluster.program.service == NodeService::Broadcast {
+                    send(&setup_message(host, 2, &format!(r#""type":"topology","topology":{}"#, topology(host))));
                 }
             }
-            if let Err(why) = outbox.send(message, None) {
-                return Ok(why);
+            if let Err(reason) = outbox.send(message, None) {
+                return Ok(reason);
             }
         }
-        if !is_ready && process.begun.elapsed() > process.patience {
-            return Err(Broken(format!(
-                "sent no `init_ok` within {} s: is it written for Maelstrom? A slow machine needs more \
-                 (SCHISM_NODES_PATIENCE, in seconds)",
-                process.patience.as_secs()
+        if !is_ready && process.started_at.elapsed() > process.timeout {
+            return Err(EnvironmentError(format!(
+                "did not send `init_ok` within {} s; check that it implements the Maelstrom protocol, or raise \
+                 SCHISM_NODES_TIMEOUT (seconds) on a slow machine",
+                process.timeout.as_secs()
             )));
         }
-        // As in Maelstrom, nobody says anything to a node that is not ready.
-        while let Some((letter, envelope)) = is_ready.then(|| mailbox.take()).flatten() {
-            if let Some(letter) = letter {
-                host.record(letter.delivered());
+        // As in Maelstrom, deliver no messages before the node is initialized.
+        while let Some((meta, envelope)) = is_ready.then(|| mailbox.pop()).flatten() {
+            if let Some(meta) = meta {
+                host.record(meta.deliver_event());
             }
-            tell(&members(&envelope));
+            send(&json_members(&envelope));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// What a line sends; an error says why it sends nothing, to be read after "a line that".
-fn message(line: &str) -> Result<Message, String> {
-    let mut answer = Answer::default();
-    let is_done = answer::add(&mut answer, line)?;
-    match answer.actions.pop() {
-        Some(Action::Send(message)) if !is_done => Ok(message),
-        _ => Err("is no message: nodes in lockstep are started with `nodes:`, and not with `maelstrom:`".to_owned()),
+/// Parses a line as a message. The error completes the phrase "a line that".
+fn parse_message(line: &str) -> Result<RawMessage, String> {
+    let mut output = NodeOutput::default();
+    let is_done = output::parse_line(&mut output, line)?;
+    match output.actions.pop() {
+        Some(NodeAction::Send(message)) if !is_done => Ok(message),
+        _ => Err("is not a message (start lockstep nodes with `nodes:` instead of `maelstrom:`)".to_owned()),
     }
 }
 
-/// A message to the node from who sets the scene.
-fn of_the_setting(host: &Host, number: u64, body: &str) -> String {
-    format!(r#""src":"schism","dest":{},"body":{{"msg_id":{number},{body}}}"#, quoted(host.name()))
+/// Formats a setup message from the simulator to the node.
+fn setup_message(host: &Host, msg_id: u64, body: &str) -> String {
+    format!(r#""src":"schism","dest":{},"body":{{"msg_id":{msg_id},{body}}}"#, json_string(host.name()))
 }
 
-/// Everybody is everybody's neighbour.
+/// Returns a fully connected topology as JSON.
 fn topology(host: &Host) -> String {
-    let of = |node: &str| {
+    let neighbours_entry = |node: &str| {
         let others: Vec<String> =
-            host.nodes().iter().filter(|other| **other != node).map(|other| quoted(other)).collect();
-        format!("{}:[{}]", quoted(node), others.join(","))
+            host.nodes().iter().filter(|other| **other != node).map(|other| json_string(other)).collect();
+        format!("{}:[{}]", json_string(node), others.join(","))
     };
-    let all: Vec<String> = host.nodes().iter().map(|node| of(node)).collect();
-    format!("{{{}}}", all.join(","))
+    let entries: Vec<String> = host.nodes().iter().map(|node| neighbours_entry(node)).collect();
+    format!("{{{}}}", entries.join(","))
 }
 
 #[cfg(test)]
@@ -210,12 +224,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_messages_are_lines_of_such_a_node() {
-        let Message { to, head, .. } =
-            message(r#"{"id":3,"src":"n1","dest":"c1","body":{"type":"echo_ok","in_reply_to":1}}"#).unwrap();
-        assert_eq!((to.as_str(), head.in_reply_to), ("c1", Some(1)));
-        assert!(message(r#"{"done":true}"#).unwrap_err().contains("`nodes:`"));
-        assert!(message(r#"{"sync":true}"#).unwrap_err().contains("`nodes:`"));
-        assert!(message("listening").unwrap_err().contains("is not JSON"));
+    fn real_time_nodes_may_only_write_messages() {
+        let RawMessage { to, header, .. } =
+            parse_message(r#"{"id":3,"src":"n1","dest":"c1","body":{"type":"echo_ok","in_reply_to":1}}"#).unwrap();
+        assert_eq!((to.as_str(), header.in_reply_to), ("c1", Some(1)));
+        assert!(parse_message(r#"{"done":true}"#).unwrap_err().contains("`nodes:`"));
+        assert!(parse_message(r#"{"sync":true}"#).unwrap_err().contains("`nodes:`"));
+        assert!(parse_message("listening").unwrap_err().contains("is not JSON"));
     }
 }

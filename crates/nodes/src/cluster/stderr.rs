@@ -1,40 +1,39 @@
-//! What a process writes to its standard error: logged, and the end of it kept in case the process dies.
+//! Logs the standard error of a process and keeps its tail for crash reports.
 
-use schism::sweep::stderr::StderrTail;
+use schism::sweep::stderr_tail::StderrTail;
 use std::io::{self, Read};
 use std::process::ExitStatus;
 use std::time::Duration;
 
-/// How many lines are kept.
-const LINES: usize = 8;
-/// The most characters of such a line that are kept.
-const CHARACTERS: usize = 400;
+const TAIL_LINES: usize = 8;
+/// The maximum number of characters kept per line.
+const MAX_LINE_CHARS: usize = 400;
 
-/// The last lines so far.
-pub(crate) struct StandardError(StderrTail);
+/// The most recent lines of a process's standard error.
+pub(crate) struct StderrCapture(StderrTail);
 
-impl StandardError {
-    /// Those of a process with this standard error.
-    pub(crate) fn of(stderr: impl Read + Send + 'static) -> StandardError {
-        StandardError(StderrTail::follow(stderr, LINES, |line| {
+impl StderrCapture {
+    /// Starts reading `stderr_tail` in the background.
+    pub(crate) fn new(stderr: impl Read + Send + 'static) -> StderrCapture {
+        StderrCapture(StderrTail::spawn(stderr, TAIL_LINES, |line| {
             tracing::info!(target: "schism::nodes", "{}", line.trim_end());
-            Some(line.trim().chars().take(CHARACTERS).collect())
+            Some(line.trim().chars().take(MAX_LINE_CHARS).collect())
         }))
     }
 
-    /// How a process ended at some point, in words that are the same on every machine as far as that is in our hands. What it
-    /// wrote last may be on its way: it is awaited for so long.
-    pub(crate) fn after(&self, ended: io::Result<ExitStatus>, at: &str, patience: Duration) -> String {
-        let how = match ended {
+    /// Formats the exit status as a message that is platform-independent where possible. Waits up to `timeout` for
+    /// remaining stderr output.
+    pub(crate) fn describe_exit(&self, ended: io::Result<ExitStatus>, at: &str, timeout: Duration) -> String {
+        let exit = match ended {
             Ok(status) => match status.code() {
-                Some(code) => format!("ended with exit status {code}"),
-                None => "was ended by a signal".to_owned(),
+                Some(code) => format!("exited with status {code}"),
+                None => "was terminated by a signal".to_owned(),
             },
-            Err(error) => format!("is gone: {error}"),
+            Err(error) => format!("exited with an unknown status ({error})"),
         };
-        match &self.0.lines(patience)[..] {
-            [] => format!("{how} at {at}; it wrote nothing to its standard error"),
-            lines => format!("{how} at {at}; its last words: {}", lines.join(" | ")),
+        match &self.0.lines(timeout)[..] {
+            [] => format!("{exit} at {at}; stderr was empty"),
+            lines => format!("{exit} at {at}; stderr: {}", lines.join(" | ")),
         }
     }
 }

@@ -1,66 +1,77 @@
-//! A workload: what clients ask the nodes, and what they make of the answers. The messages are Maelstrom's (its
-//! `doc/workloads.md`): the answer to a request of type `read` is of type `read_ok`, or an `error`.
+//! Workloads, which generate client requests and interpret the responses. Messages follow Maelstrom's
+//! `doc/workloads.md`: the response to a `read` request has type `read_ok` or `parse_error`.
 //!
-//! `store` has the workload of a key-value store. The others are in `services/`, with their verdicts.
+//! The key-value workload is in `lin_kv`. The others are in `services/`, together with their checkers.
 
 use schism::kv::{Op, Response};
 use schism::trace::HostId;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// An operation for which a client asks.
+/// An operation that a client invokes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asking {
-    /// The client, numbered across sites.
+pub(crate) struct ClientInvocation {
+    /// The index of the client, unique across sites.
     pub client: u32,
-    /// The operation's id in the history.
+    /// The ID of the operation in the history.
     pub operation: u32,
-    /// What the script has there.
+    /// The operation from the client's script.
     pub op: Op,
 }
 
-/// What clients ask, and what they make of the answers.
-pub(crate) trait Workload: Send + Sync {
-    /// The request that stands for an operation of the script: its type and its fields.
-    fn request(&self, asking: Asking) -> Value;
+/// Translates scripted operations into requests, and responses into history entries.
+pub(crate) trait NodeWorkload: Send + Sync {
+    /// Returns the request body for a scripted operation.
+    fn request(&self, invocation: ClientInvocation) -> Value;
 
-    /// Whether it does no harm to carry out a request twice: then it is sent again when its outcome is unknown.
-    fn may_repeat(&self, request: &Value) -> bool;
+    /// Returns `true` if `request` is safe to execute twice, in which case it is retried when its outcome is unknown.
+    fn is_idempotent(&self, request: &Value) -> bool;
 
-    /// Reads an answer to a request, which has the right type. What it returns goes into the history.
+    /// Converts a response of the expected type into the result recorded in the history.
     ///
     /// # Errors
-    /// Why it means nothing, to be read after "a message that".
-    fn answer(&self, asking: Asking, request: &Value, answer: &Value) -> Result<Response, String>;
+    /// Returns an error if the response is invalid. The message completes the phrase "a message that".
+    fn parse_response(
+        &self,
+        invocation: ClientInvocation,
+        request: &Value,
+        response: &Value,
+    ) -> Result<Response, String>;
 
-    /// What an error with this code answers, where it is an answer and no refusal.
+    /// Returns the result that an error response represents, or `None` if the error is a refusal to execute the
+    /// operation.
     ///
     /// # Errors
-    /// As [`Workload::answer`].
-    fn error(&self, _asking: Asking, _code: u64, _answer: &Value) -> Result<Option<Response>, String> {
+    /// Returns an error if the response is invalid, as for [`Self::parse_response`].
+    fn parse_error(
+        &self,
+        _asking: ClientInvocation,
+        _code: u64,
+        _response: &Value,
+    ) -> Result<Option<Response>, String> {
         Ok(None)
     }
 
-    /// Whether replicas may take a while to agree.
+    /// Returns `true` if the service is only eventually consistent.
     fn is_eventual(&self) -> bool {
         false
     }
 }
 
-/// An operation with what was said in it.
+/// The request of an operation and its response, if any.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Exchange {
-    /// What was asked.
+    /// The request body.
     pub request: Value,
-    /// Who answered, and the body of the answer.
-    pub answer: Option<(HostId, Box<str>)>,
+    /// The responding node and the response body.
+    pub response: Option<(HostId, Box<str>)>,
 }
 
-/// A field of an answer.
+/// Deserializes a field of a response.
 ///
 /// # Errors
-/// When it is not there, or not of this form; as [`Workload::answer`] has it.
-pub(crate) fn field<'a, T: Deserialize<'a>>(answer: &'a Value, name: &str) -> Result<T, String> {
-    let told = answer.get(name).ok_or_else(|| format!("has no `{name}`"))?;
-    T::deserialize(told).map_err(|error| format!("has a `{name}` of another form ({error})"))
+/// Returns an error if the field is missing or has the wrong type. The message completes the phrase "a message that".
+pub(crate) fn response_field<'a, T: Deserialize<'a>>(response: &'a Value, name: &str) -> Result<T, String> {
+    let value = response.get(name).ok_or_else(|| format!("has no `{name}`"))?;
+    T::deserialize(value).map_err(|error| format!("has an invalid `{name}` ({error})"))
 }

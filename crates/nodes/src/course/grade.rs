@@ -1,102 +1,105 @@
-//! Trying a program with the seeds of a trial.
+//! Runs a program under the seeds of a trial.
 
 use schism::check::CheckName;
-use schism::run::{Options, ReasonKind, Run, RunError, System, Verdict, run_while};
+use schism::run::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, Verdict, run_while};
 use schism::scenario::Scenario;
 use schism::sim::SimulationError;
 use serde::{Deserialize, Serialize};
 
-/// Why a run did not pass. All but the last two are functions of program and seed.
+/// The reason why a run did not pass. All but the two timeouts are determined by the program and the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Reason {
+pub(crate) enum FailureReason {
     /// A check failed.
     Check(CheckName),
-    /// Nothing failed, but too little happened: not enough was acknowledged, or by one leader only.
+    /// No check failed, but too few operations were acknowledged, or only one leader acknowledged any.
     Inconclusive,
-    /// A node answered the same events otherwise when it was asked again.
-    Unrepeatable,
-    /// A process did not answer an event in the time that it is given.
-    NoAnswer,
-    /// The run took longer than it may.
+    /// A node responded differently when its events were replayed.
+    Nondeterministic,
+    /// A process did not respond to an event within the timeout.
+    NoResponse,
+    /// The run exceeded its time limit.
     TooSlow,
 }
 
-impl Reason {
-    /// The names of those that are no checks.
-    pub(crate) const OTHERS: &'static [&'static str] = &["inconclusive", "unrepeatable", "no_answer", "too_slow"];
+impl FailureReason {
+    /// The names of the reasons that are not checks.
+    pub(crate) const NON_CHECK_NAMES: &'static [&'static str] =
+        &["inconclusive", "nondeterministic", "no_response", "too_slow"];
 
-    /// The name in files: a check's, or one of [`Reason::OTHERS`].
+    /// Returns the name used in files: the name of a check or one of [`Self::NON_CHECK_NAMES`].
     pub(crate) fn name(&self) -> &'static str {
         match self {
-            Reason::Check(check) => check.name(),
-            Reason::Inconclusive => "inconclusive",
-            Reason::Unrepeatable => "unrepeatable",
-            Reason::NoAnswer => "no_answer",
-            Reason::TooSlow => "too_slow",
+            FailureReason::Check(check) => check.name(),
+            FailureReason::Inconclusive => "inconclusive",
+            FailureReason::Nondeterministic => "nondeterministic",
+            FailureReason::NoResponse => "no_response",
+            FailureReason::TooSlow => "too_slow",
         }
     }
 
-    /// Whether it says something about this machine, too, so that more seeds would only take more time.
-    pub(crate) fn is_about_time(&self) -> bool {
-        matches!(self, Reason::NoAnswer | Reason::TooSlow)
+    /// Returns `true` for timeouts. They also depend on the machine, so running more seeds would only waste time.
+    pub(crate) fn is_timeout(&self) -> bool {
+        matches!(self, FailureReason::NoResponse | FailureReason::TooSlow)
     }
 }
 
 /// A run that did not pass.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Failed {
-    /// Its seed.
+pub(crate) struct FailedRun {
+    /// The seed of the run.
     pub seed: u64,
-    /// Why.
-    pub reason: Reason,
-    /// The same in a sentence, with nodes, operations and times.
+    /// The reason for the failure.
+    pub reason: FailureReason,
+    /// A description of the failure, with nodes, operations and times.
     pub sentence: String,
 }
 
-/// What the seeds of one part of a trial showed. They are run in order, up to the first that fails.
+/// The result of one seed set of a trial. Seeds run in order until the first failure.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Tried {
-    /// How many were run.
+pub(crate) struct SeedSetResult {
+    /// The number of seeds that were run.
     pub run: usize,
-    /// The last of these, if it did not pass.
-    pub failed: Option<Failed>,
+    /// The last run, if it did not pass.
+    pub failed: Option<FailedRun>,
 }
 
-/// Runs a program under one seed, and returns why it did not pass. `is_wanted` is asked now and then whether there is time left.
+/// Runs a program under one seed and returns the failure, if any. `should_continue` is polled to enforce the time
+/// limit.
 ///
 /// # Errors
-/// When the scenario cannot be run at all.
-pub(crate) fn try_seed(
+/// Returns an error if the scenario cannot be run.
+pub(crate) fn run_seed(
     scenario: &Scenario,
     system: System,
     seed: u64,
-    is_wanted: &dyn Fn() -> bool,
-) -> Result<Option<Failed>, RunError> {
-    let failed = |reason, sentence| Some(Failed { seed, reason, sentence });
-    match run_while(scenario, system, seed, &Options::default(), is_wanted) {
-        Ok(run) => Ok(why(&run).and_then(|(reason, sentence)| failed(reason, sentence))),
-        Err(RunError::Broken(why)) => Ok(failed(Reason::NoAnswer, why)),
+    should_continue: &dyn Fn() -> bool,
+) -> Result<Option<FailedRun>, RunError> {
+    let failed = |reason, sentence| Some(FailedRun { seed, reason, sentence });
+    match run_while(scenario, system, seed, &RunOptions::default(), should_continue) {
+        Ok(run) => Ok(failure_reason(&run).and_then(|(reason, sentence)| failed(reason, sentence))),
+        Err(RunError::ExternalFailure(why)) => Ok(failed(FailureReason::NoResponse, why)),
         Err(RunError::Simulation(SimulationError::Stopped)) => {
-            Ok(failed(Reason::TooSlow, "it took longer than a run may".to_owned()))
+            Ok(failed(FailureReason::TooSlow, "the run exceeded its time limit".to_owned()))
         }
         Err(error) => Err(error),
     }
 }
 
-/// Why a run did not pass: the first check that failed, or what it lacked.
-fn why(run: &Run) -> Option<(Reason, String)> {
+/// Returns the first failed check of a run, or the reason why it is inconclusive.
+fn failure_reason(run: &CompletedRun) -> Option<(FailureReason, String)> {
     match run.outcome.verdict {
         Verdict::Pass => None,
         Verdict::Violation => {
-            // A program that crashes fails other checks by that.
+            // Prefer the crash, since it causes other checks to fail too.
             let panic = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Panic);
             let first = panic.or(run.outcome.violations.first())?;
-            Some((Reason::Check(first.check), first.certificate.sentence.clone()))
+            Some((FailureReason::Check(first.check), first.certificate.sentence.clone()))
         }
         Verdict::Inconclusive => {
-            let differs = run.reasons.iter().find(|reason| reason.what == ReasonKind::Repetition);
-            let reason = if differs.is_some() { Reason::Unrepeatable } else { Reason::Inconclusive };
-            Some((reason, differs.or(run.reasons.first())?.why.clone()))
+            let divergence = run.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::Determinism);
+            let reason =
+                if divergence.is_some() { FailureReason::Nondeterministic } else { FailureReason::Inconclusive };
+            Some((reason, divergence.or(run.reasons.first())?.message.clone()))
         }
     }
 }

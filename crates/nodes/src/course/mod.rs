@@ -1,15 +1,16 @@
-//! A course: steps to a replicated store, each with trials that a student's program must stand, and what is said to whom
-//! it fails (`docs/COURSE.md`).
+//! A course in which students build a replicated store in steps. Each step has trials that a program must pass, and
+//! hints for failures (see `docs/COURSE.md`).
 //!
-//! A course is data: a file in TOML and the scenarios that it names. A *trial* is a scenario with seeds. Those for
-//! *practice* everybody knows; the *held-out* ones follow from a salt that the teacher keeps. [`grade`](mod@grade) runs them.
+//! A course consists of a TOML file and the scenarios that it references. A *trial* is a scenario with a set of seeds.
+//! *Practice* seeds are public, while *held-out* seeds are derived from the instructor's secret salt.
+//! [`grade`](mod@grade) runs the trials.
 
 pub(crate) mod grade;
 
-use crate::Service;
-use grade::Reason;
+use crate::NodeService;
+use grade::FailureReason;
 use schism::check::CheckName;
-use schism::rng::seeds::Seeds;
+use schism::rng::seeds::SeedRange;
 use schism::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -18,172 +19,172 @@ use strum::VariantNames;
 
 /// The version of the file format that this build reads.
 pub(crate) const VERSION: u32 = 1;
-/// The most seeds of one kind in a trial.
-const SEEDS: u64 = 10_000;
-/// Held-out seeds have so many bits, so that a person can copy one.
+/// The maximum number of practice seeds, and of held-out seeds, in a trial.
+const MAX_SEEDS: u64 = 10_000;
+/// The width of a held-out seed, small enough to copy manually.
 const SEED_BITS: u32 = 40;
 
-/// A course, as its file has it.
+/// The contents of a course file.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Course {
-    /// The file format's version, [`VERSION`].
+    /// The version of the file format, which must be [`VERSION`].
     pub version: u32,
-    /// One line.
+    /// A one-line title.
     pub title: String,
-    /// In the order in which they are to be done.
-    pub steps: Vec<Step>,
-    /// What is said to whoever fails, by what failed; a step may say something else.
+    /// The steps, in the order in which students complete them.
+    pub steps: Vec<CourseStep>,
+    /// Hints by failure reason. A step can override them.
     #[serde(default)]
     pub hints: BTreeMap<String, String>,
 }
 
-/// A step: something to build.
+/// One assignment of a course.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Step {
-    /// Lower case, digits and hyphens.
+pub(crate) struct CourseStep {
+    /// An identifier of lowercase letters, digits and hyphens.
     pub name: String,
-    /// One line.
+    /// A one-line title.
     pub title: String,
-    /// What the nodes are asked.
+    /// The service that the nodes implement.
     #[serde(default)]
-    pub service: Service,
-    /// What to build.
+    pub service: NodeService,
+    /// The task description.
     pub build: String,
-    /// What it is tried with.
+    /// The trials that a program must pass.
     pub trials: Vec<Trial>,
-    /// What is said to whoever fails, by what failed.
+    /// Hints by failure reason, which override those of the course.
     #[serde(default, skip_serializing)]
     pub hints: BTreeMap<String, String>,
 }
 
-/// A scenario under some seeds.
+/// A scenario with the seeds under which a program is graded.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Trial {
-    /// Lower case, digits and hyphens.
+    /// An identifier of lowercase letters, digits and hyphens.
     pub name: String,
-    /// The path of the scenario's file, from the course's folder.
+    /// The path of the scenario file, relative to the course directory.
     pub scenario: String,
-    /// What is thrown at the program.
-    pub thrown: String,
-    /// For all practice seeds passed, and as many for all held-out seeds passed.
+    /// A description of the faults that the trial injects.
+    pub faults: String,
+    /// The points awarded for passing all practice seeds, and again for passing all held-out seeds.
     pub points: u32,
-    /// The seeds that everybody knows, as `schism sweep --seeds` takes them.
+    /// The public seeds, in the syntax of `schism sweep --seeds`.
     pub practice: String,
-    /// How many seeds nobody but the teacher knows.
+    /// The number of held-out seeds.
     pub held_out: u64,
 }
 
-/// Which seeds of a trial.
+/// One of the two seed sets of a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Part {
-    /// Those that everybody knows.
+pub(crate) enum SeedSet {
+    /// The public seeds.
     Practice,
-    /// Those that follow from the salt.
+    /// The seeds derived from the salt.
     HeldOut,
 }
 
 impl Course {
-    /// Reads a course's file.
+    /// Parses and validates a course file.
     ///
     /// # Errors
-    /// What is wrong, with its line where it has one, and what helps.
+    /// Returns an error if the course is invalid. The message includes the line number where available.
     pub(crate) fn parse(text: &str) -> Result<Course, String> {
-        let course: Course = toml::from_str(text).map_err(|error| problem(text, &error))?;
+        let course: Course = toml::from_str(text).map_err(|error| format_toml_error(text, &error))?;
         if course.version != VERSION {
-            return Err(format!("version {} of the format is unknown; this build reads {VERSION}", course.version));
+            return Err(format!("unsupported format version {}; this build reads version {VERSION}", course.version));
         }
         let names = course.steps.iter().map(|step| step.name.as_str());
-        named_once("step", names)?;
-        known_reasons(&course.hints)?;
+        validate_names("step", names)?;
+        validate_hints(&course.hints)?;
         for step in &course.steps {
-            let wrong = |why: String| format!("step `{}`: {why}", step.name);
-            known_reasons(&step.hints).map_err(wrong)?;
-            named_once("trial", step.trials.iter().map(|trial| trial.name.as_str())).map_err(wrong)?;
+            let in_step = |reason: String| format!("step `{}`: {reason}", step.name);
+            validate_hints(&step.hints).map_err(in_step)?;
+            validate_names("trial", step.trials.iter().map(|trial| trial.name.as_str())).map_err(in_step)?;
             for trial in &step.trials {
-                trial.practice_seeds().map_err(|why| wrong(format!("trial `{}`: {why}", trial.name)))?;
-                if trial.held_out > SEEDS {
-                    return Err(wrong(format!("trial `{}`: at most {SEEDS} seeds are held out", trial.name)));
+                trial.practice_seeds().map_err(|reason| in_step(format!("trial `{}`: {reason}", trial.name)))?;
+                if trial.held_out > MAX_SEEDS {
+                    return Err(in_step(format!("trial `{}`: at most {MAX_SEEDS} seeds can be held out", trial.name)));
                 }
             }
         }
         Ok(course)
     }
 
-    /// What helps a student whose program failed in this way at a step.
-    pub(crate) fn hint<'a>(&'a self, step: &'a Step, reason: &Reason) -> Option<&'a str> {
+    /// Returns the hint for a program that failed `step` for the given reason.
+    pub(crate) fn hint<'a>(&'a self, step: &'a CourseStep, reason: &FailureReason) -> Option<&'a str> {
         let name = reason.name();
         step.hints.get(name).or_else(|| self.hints.get(name)).map(String::as_str)
     }
 }
 
 impl Trial {
-    /// The seeds that everybody knows.
+    /// Returns the practice seeds.
     ///
     /// # Errors
-    /// When the text in the file is not of that form.
+    /// Returns an error if the seed list is malformed or too long.
     pub(crate) fn practice_seeds(&self) -> Result<Vec<u64>, String> {
-        let seeds: Seeds =
+        let seeds: SeedRange =
             self.practice.parse().map_err(|error| format!("practice = \"{}\": {error}", self.practice))?;
-        if seeds.count() > SEEDS {
-            return Err(format!("practice = \"{}\": at most {SEEDS} seeds", self.practice));
+        if seeds.count() > MAX_SEEDS {
+            return Err(format!("practice = \"{}\": at most {MAX_SEEDS} seeds are allowed", self.practice));
         }
         Ok(seeds.iter().collect())
     }
 
-    /// The seeds that follow from a salt; others for each step and trial.
-    pub(crate) fn held_out_seeds(&self, step: &Step, salt: &str) -> Vec<u64> {
+    /// Derives the held-out seeds from `salt`. They differ for each step and trial.
+    pub(crate) fn held_out_seeds(&self, step: &CourseStep, salt: &str) -> Vec<u64> {
         let seed = |number: u64| {
             let mut hasher = Sha256::new();
             for part in [salt, &step.name, &self.name, &number.to_string()] {
                 hasher.update((part.len() as u64).to_le_bytes());
                 hasher.update(part);
             }
-            let first: [u8; 8] = hasher.finalize()[..8].try_into().expect("a hash has 32 bytes");
+            let first: [u8; 8] = hasher.finalize()[..8].try_into().expect("a SHA-256 digest has 32 bytes");
             u64::from_le_bytes(first) >> (u64::BITS - SEED_BITS)
         };
         (0..self.held_out).map(seed).collect()
     }
 }
 
-/// What is wrong with a file in TOML, in one line.
-pub(crate) fn problem(text: &str, error: &toml::de::Error) -> String {
+/// Formats a TOML error on one line, with its line number if known.
+pub(crate) fn format_toml_error(text: &str, error: &toml::de::Error) -> String {
     let before = error.span().and_then(|span| text.get(..span.start));
     let message = error.message();
     before.map_or_else(|| message.to_owned(), |before| format!("line {}: {message}", before.matches('\n').count() + 1))
 }
 
-/// A step with its trials' scenarios, ready to be run.
-pub(crate) struct Ready<'a> {
-    /// The step.
-    pub step: &'a Step,
+/// A step with its scenarios loaded.
+pub(crate) struct LoadedStep<'a> {
+    /// The step definition.
+    pub step: &'a CourseStep,
     /// Each trial with its scenario.
     pub trials: Vec<(&'a Trial, Scenario)>,
 }
 
-/// Names become parts of tables and files.
-fn named_once<'a>(what: &str, names: impl Iterator<Item = &'a str>) -> Result<(), String> {
+/// Checks that there is at least one name and that all are unique and usable in tables and file names.
+fn validate_names<'a>(kind: &str, names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for name in names {
-        let is_fit = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-';
-        if name.is_empty() || !name.chars().all(is_fit) {
-            return Err(format!("the {what} `{name}`: names have lower case letters, digits and hyphens"));
+        let is_allowed = |meta: char| meta.is_ascii_lowercase() || meta.is_ascii_digit() || meta == '-';
+        if name.is_empty() || !name.chars().all(is_allowed) {
+            return Err(format!("invalid {kind} name `{name}`: use only lowercase letters, digits and hyphens"));
         }
         if !seen.insert(name) {
-            return Err(format!("the {what} `{name}` is there twice"));
+            return Err(format!("duplicate {kind} `{name}`"));
         }
     }
-    if seen.is_empty() { Err(format!("it has no {what}")) } else { Ok(()) }
+    if seen.is_empty() { Err(format!("expected at least one {kind}")) } else { Ok(()) }
 }
 
-/// Hints go by what can fail.
-fn known_reasons(hints: &BTreeMap<String, String>) -> Result<(), String> {
-    let known: Vec<&str> = CheckName::VARIANTS.iter().chain(Reason::OTHERS).copied().collect();
+/// Checks that every hint is keyed by a known failure reason.
+fn validate_hints(hints: &BTreeMap<String, String>) -> Result<(), String> {
+    let known: Vec<&str> = CheckName::VARIANTS.iter().chain(FailureReason::NON_CHECK_NAMES).copied().collect();
     match hints.keys().find(|name| !known.contains(&name.as_str())) {
-        Some(name) => Err(format!("[hints] has `{name}`, and what can fail is {}", known.join(", "))),
+        Some(name) => Err(format!("unknown failure reason `{name}` in [hints]; expected one of {}", known.join(", "))),
         None => Ok(()),
     }
 }
@@ -205,42 +206,42 @@ hints = { linearizability = "think" }
 [[steps.trials]]
 name = "calm"
 scenario = "calm.toml"
-thrown = "Nothing."
+faults = "Nothing."
 points = 2
 practice = "0..3"
 held_out = 4
 "#;
 
     #[test]
-    fn held_out_seeds_follow_from_salt_step_and_trial() {
+    fn held_out_seeds_depend_on_salt_step_and_trial() {
         let course = Course::parse(SMALL).unwrap();
         let step = &course.steps[0];
         let trial = &step.trials[0];
         assert_eq!(trial.practice_seeds(), Ok(vec![0, 1, 2]));
         let seeds = trial.held_out_seeds(step, "a salt");
-        // A salt that is kept from one term to the next must go on meaning the same seeds.
+        // A salt that is reused in a later semester must produce the same seeds.
         assert_eq!(seeds, trial.held_out_seeds(step, "a salt"));
-        assert_eq!(seeds, PINNED);
+        assert_eq!(seeds, PINNED_SEEDS);
         assert_ne!(seeds, trial.held_out_seeds(step, "another"));
-        let other = Step { name: "two".into(), ..step.clone() };
+        let other = CourseStep { name: "two".into(), ..step.clone() };
         assert_ne!(seeds, trial.held_out_seeds(&other, "a salt"));
     }
 
-    const PINNED: [u64; 4] = [604_422_968_975, 559_126_177_593, 106_709_663_253, 459_687_200_849];
+    const PINNED_SEEDS: [u64; 4] = [604_422_968_975, 559_126_177_593, 106_709_663_253, 459_687_200_849];
 
     #[test]
-    fn a_course_that_is_wrong_is_told_why() {
-        let told = |from: &str, to: &str| {
+    fn invalid_courses_are_rejected_with_a_reason() {
+        let error_with = |from: &str, to: &str| {
             assert!(SMALL.contains(from));
             Course::parse(&SMALL.replace(from, to)).unwrap_err()
         };
-        assert!(told("version = 1", "version = 2").contains("version 2 of the format"));
-        assert!(told("points = 2", "points = -2").contains("`-2`"));
-        assert!(told("0..3", "x..3").contains("step `one`: trial `calm`: practice"));
-        assert!(told("held_out = 4", "held_out = 99999").contains("at most 10000"));
-        assert!(told("linearizability", "linearisability").contains("what can fail is linearizability"));
-        assert!(told("name = \"calm\"", "name = \"Calm\"").contains("lower case"));
-        assert!(told("title = \"One\"", "titel = \"One\"").contains("unknown field"));
-        assert!(Course::parse("version = 1\ntitle = \"x\"\nsteps = []").unwrap_err().contains("no step"));
+        assert!(error_with("version = 1", "version = 2").contains("unsupported format version 2"));
+        assert!(error_with("points = 2", "points = -2").contains("`-2`"));
+        assert!(error_with("0..3", "x..3").contains("step `one`: trial `calm`: practice"));
+        assert!(error_with("held_out = 4", "held_out = 99999").contains("at most 10000"));
+        assert!(error_with("linearizability", "linearisability").contains("expected one of linearizability"));
+        assert!(error_with("name = \"calm\"", "name = \"Calm\"").contains("lowercase"));
+        assert!(error_with("title = \"One\"", "titel = \"One\"").contains("unknown field"));
+        assert!(Course::parse("version = 1\ntitle = \"x\"\nsteps = []").unwrap_err().contains("at least one step"));
     }
 }

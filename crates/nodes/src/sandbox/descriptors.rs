@@ -1,26 +1,26 @@
-//! Descriptors that whoever started this program has left open: no program that is graded gets one.
+//! Closes inherited file descriptors so that graded programs cannot use them.
 
 use nix::unistd::close;
 use std::fs;
 use std::path::Path;
 
-/// The folders that have a name for each descriptor of this process.
-const NAMED: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
+/// The directories that list the file descriptors of this process.
+const FD_DIRS: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
 
-/// Closes all that this process has inherited but its three streams. Only where nothing has been opened yet.
+/// Closes all file descriptors except the standard streams. Must be called before this process opens any of its own.
 pub(crate) fn close_inherited() {
-    let Ok(open) = fs::read_dir(NAMED[1]) else { return };
+    let Ok(open) = fs::read_dir(FD_DIRS[1]) else { return };
     let open: Vec<i32> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    // The one with which the folder was read is closed already.
-    for number in open.into_iter().filter(|number| *number > 2) {
-        let _ = close(number);
+    // The list includes the descriptor used to read the directory, which is already closed.
+    for fd in open.into_iter().filter(|fd| *fd > 2) {
+        let _ = close(fd);
     }
 }
 
-/// Closes the descriptor that a path names, if it names one that was inherited.
+/// Closes the file descriptor that `path` refers to, if it is a path such as `/dev/fd/3` and not a standard stream.
 pub(crate) fn close_named(path: &Path) {
-    let number = NAMED.iter().find_map(|folder| path.strip_prefix(folder).ok()?.to_str()?.parse::<i32>().ok());
-    if let Some(number) = number.filter(|number| *number > 2) {
-        let _ = close(number);
+    let fd = FD_DIRS.iter().find_map(|dir| path.strip_prefix(dir).ok()?.to_str()?.parse::<i32>().ok());
+    if let Some(fd) = fd.filter(|fd| *fd > 2) {
+        let _ = close(fd);
     }
 }

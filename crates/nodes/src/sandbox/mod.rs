@@ -1,26 +1,27 @@
-//! A sandbox for programs that nobody has read, such as those that are handed in for a course.
+//! A sandbox for untrusted programs, such as course submissions.
 //!
-//! It has two layers. The *grader*, this program in another role, is the first process of namespaces of its own and sees a
-//! file system that holds what programs need and nothing else (`view`). It runs the simulator, and starts each process of
-//! a node in a cell: namespaces of processes, mounts and IPC of its own, a `/tmp` of its own, without capabilities, with
-//! bounds, and without the system calls by which it could talk to another cell all the same (`calls`). It is of a user of its
-//! own, because the kernel counts much for each user and tells it, and it inherits no descriptor but the three streams.
-//! With the first process of a cell all others end, and with the grader all cells.
+//! The sandbox has two layers. The *grader*, which is this executable in another role, is the first process in its own
+//! namespaces and sees a file system with only what programs need (`view`). It runs the simulator and starts each node
+//! process in a *cell*. A cell has its own PID, mount and IPC namespaces, its own `/tmp`, resource limits and no
+//! capabilities, and it cannot make the system calls that would let it communicate with another cell (`seccomp`). Each
+//! cell runs as a separate user, because the kernel exposes many per-user counters, and inherits only the standard
+//! streams. When the first process of a cell exits, the rest of the cell is killed. When the grader exits, all cells
+//! are killed.
 //!
-//! bubblewrap does much of this too, and is well kept. But whoever grades would have to install it, and it would start one
-//! program more for each process of a node, of which a class has many thousands.
+//! bubblewrap provides much of this and is well maintained. However, instructors would have to install it, and it would
+//! add a process to each of the many thousands of node processes needed to grade a class.
 
-mod calls;
 pub(crate) mod descriptors;
+mod seccomp;
 mod view;
 
-pub(crate) use view::{HAND_IN, View};
+pub(crate) use view::{FileSystemView, SUBMISSION_DIR};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use rustix::process::{Resource, Rlimit, getegid, geteuid, getrlimit, setrlimit};
 use rustix::thread::{CapabilitiesSecureBits, set_capabilities_secure_bits};
-use schism::host::namespaces::contained;
+use schism::host::namespaces::sandboxed_command;
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
@@ -29,114 +30,119 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::{fs, thread};
 
-/// This program, wherever it lies: in a sandbox its file is not to be seen.
-pub(crate) const SELF: &str = "/proc/self/exe";
+/// The path of this executable. Its real path is not visible in the sandbox.
+pub(crate) const SELF_EXE: &str = "/proc/self/exe";
 
-/// The bytes that a process may write to, `/tmp` apart. Address space is not bounded: some runtimes map far more than they use.
-const MEMORY: u64 = 4 << 30;
-/// How many processes and threads the nodes of one student may have.
-const TASKS: u64 = 1024;
-/// Whose processes they are: nobody's.
-const NOBODY: u32 = 65534;
-/// The first of the users whose processes they are if the grader is root. No distribution gives these numbers to anybody.
-const USERS: u32 = 1 << 30;
-/// The exit code when the program cannot be started, as in a shell.
-const NOT_STARTED: u8 = 127;
+/// The limit on a process's writable memory in bytes, excluding `/tmp`. Address space is not limited, because some
+/// runtimes map far more than they use.
+const MAX_DATA_BYTES: u64 = 4 << 30;
+/// The maximum number of processes and threads across one student's nodes.
+const MAX_TASKS: u64 = 1024;
+/// The ID of the `nobody` user and group.
+const NOBODY_ID: u32 = 65534;
+/// The first user ID for cells when the grader runs as root. No distribution assigns IDs in this range.
+const CELL_UID_BASE: u32 = 1 << 30;
+/// The exit code for a program that cannot be started, as in a shell.
+const EXIT_CANNOT_START: u8 = 127;
 
-/// The command that runs this program, in a role, as a grader; it ends at the latest with this process.
-pub(crate) fn grader(program: &Path, role: &str) -> Command {
-    // Root needs no namespace of users, and hands programs on to nobody.
-    contained(program, role, !geteuid().is_root())
+/// Returns a command that runs `program` in the given role as a grader. The grader does not outlive this process.
+pub(crate) fn grader_command(program: &Path, role: &str) -> Command {
+    // Root needs no user namespace, and runs programs as unprivileged users.
+    sandboxed_command(program, role, !geteuid().is_root())
 }
 
-/// Starts a process in a cell of its own. The command must run this program in the role that calls [`exec`].
+/// Spawns a process in a new cell. The command must run this executable in the role that calls [`exec`].
 ///
 /// # Errors
-/// When there can be no namespaces, or no process.
+/// Returns an error if the namespaces or the process cannot be created.
+///
+/// # Panics
+/// Panics if the spawning thread panics.
 pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
-    // The grader's network has no way out, and no process in a cell gets a socket: a network for each would cost more than all
-    // the rest.
-    let own = CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC;
-    command.current_dir(HAND_IN);
-    // A thread of its own: it cannot leave them again.
+    // The grader's network is isolated and cells cannot create sockets. A network namespace per cell would cost more
+    // than all the rest.
+    let namespaces = CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC;
+    command.current_dir(SUBMISSION_DIR);
+    // Use a separate thread, because a thread cannot leave the namespaces again.
     thread::scope(|scope| {
-        let started = scope.spawn(|| {
-            unshare(own)?;
+        let spawner = scope.spawn(|| {
+            unshare(namespaces)?;
             command.spawn()
         });
-        started.join().expect("starting a process does not panic")
+        spawner.join().expect("spawning a process does not panic")
     })
 }
 
-/// Turns the first process of a cell into the program that it is for. Without a program it only tries whether there can be
-/// a cell.
-pub(crate) fn exec(mut words: impl Iterator<Item = OsString>) -> u8 {
-    let program = words.next();
+/// Confines the first process of a cell and executes the given program in it. Without a program, only tests that a cell
+/// can be set up.
+pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
+    let program = argv.next();
     descriptors::close_inherited();
-    let refused = |why: String| {
-        // Without anybody to tell, the exit code still says it.
-        let _ = writeln!(io::stderr(), "schism: {why}");
-        NOT_STARTED
+    let fail = |reason: String| {
+        // If stderr is closed, the exit code still reports the failure.
+        let _ = writeln!(io::stderr(), "schism: {reason}");
+        EXIT_CANNOT_START
     };
-    if let Err(error) = close() {
-        return refused(format!("there can be no sandbox: {error}"));
+    if let Err(error) = confine() {
+        return fail(format!("cannot set up the sandbox: {error}"));
     }
     let Some(program) = program else { return 0 };
     let mut command = Command::new(&program);
-    command.args(words);
-    if geteuid().is_root() && !is_mapped() {
-        // The namespace of its processes is the cell's alone, and so is its number.
+    command.args(argv);
+    if geteuid().is_root() && !is_mapped_root() {
+        // The inode number of the PID namespace is unique to the cell.
         let cell = fs::metadata("/proc/self/ns/pid").map_or(0, |cell| cell.ino() as u32);
-        command.uid(USERS + cell % USERS).gid(NOBODY);
+        command.uid(CELL_UID_BASE + cell % CELL_UID_BASE).gid(NOBODY_ID);
     }
     let error = command.exec();
     let name = program.display();
-    refused(match error.kind() {
+    fail(match error.kind() {
         ErrorKind::NotFound => format!(
-            "there is no program `{name}` for those who are graded: they see what is installed for everybody, what is on the \
-             PATH, and the folder that was handed in"
+            "program `{name}` not found in the sandbox, which contains only system-wide software, the \
+             directories on PATH and the submission"
         ),
-        _ => format!("`{name}` cannot be started: {error}"),
+        _ => format!("cannot start `{name}`: {error}"),
     })
 }
 
-/// Whether root is only called so here, and somebody else outside.
-fn is_mapped() -> bool {
+/// Returns `true` if root in this user namespace maps to an unprivileged user outside it.
+fn is_mapped_root() -> bool {
     fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| map.split_whitespace().nth(1) != Some("0"))
 }
 
-/// Makes the user who is only called root here somebody else once more: nobody, in a namespace of the cell's own.
-fn rename() -> io::Result<()> {
+/// Enters a new user namespace in which the mapped root user becomes `nobody`.
+fn become_nobody() -> io::Result<()> {
     let (user, group) = (geteuid().as_raw(), getegid().as_raw());
     unshare(CloneFlags::CLONE_NEWUSER)?;
     fs::write("/proc/self/setgroups", "deny")?;
-    fs::write("/proc/self/uid_map", format!("{NOBODY} {user} 1"))?;
-    fs::write("/proc/self/gid_map", format!("{NOBODY} {group} 1"))
+    fs::write("/proc/self/uid_map", format!("{NOBODY_ID} {user} 1"))?;
+    fs::write("/proc/self/gid_map", format!("{NOBODY_ID} {group} 1"))
 }
 
-/// What only the first process of a cell can do, and what holds for it and all that it starts.
-fn close() -> io::Result<()> {
-    let fresh = |what, place, flags, options| mount(Some(what), place, Some(what), flags, options);
-    let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    fresh("proc", "/proc", plain | MsFlags::MS_NOEXEC, None)?;
-    fresh("tmpfs", "/tmp", plain, Some("mode=1777,size=256m"))?;
-    // If the machine runs out of memory, these end, and nobody else.
+/// Sets up the mounts, limits and system call filters of a cell. Must be called by its first process, and applies to
+/// all descendants.
+fn confine() -> io::Result<()> {
+    let mount_new = |fs_type, target, flags, options| mount(Some(fs_type), target, Some(fs_type), flags, options);
+    let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+    mount_new("proc", "/proc", base_flags | MsFlags::MS_NOEXEC, None)?;
+    mount_new("tmpfs", "/tmp", base_flags, Some("mode=1777,size=256m"))?;
+    // Make these processes the first victims of the OOM killer.
     fs::write("/proc/self/oom_score_adj", "1000")?;
-    if is_mapped() {
-        rename()?;
+    if is_mapped_root() {
+        become_nobody()?;
     }
-    // The kernels before 5.14 count all that the same user has on the machine.
+    // Kernels before 5.14 count all of the user's tasks on the machine towards the limit.
     let load = fs::read_to_string("/proc/loadavg")?;
-    let others = load.split(['/', ' ']).nth(4).and_then(|tasks| tasks.parse().ok()).unwrap_or(0);
-    let most = [(Resource::Data, MEMORY), (Resource::Nproc, TASKS + others), (Resource::Core, 0)];
-    for (resource, most) in most {
-        let most = getrlimit(resource).maximum.map_or(most, |maximum| maximum.min(most));
-        setrlimit(resource, Rlimit { current: Some(most), maximum: Some(most) })?;
+    let running_tasks = load.split(['/', ' ']).nth(4).and_then(|tasks| tasks.parse().ok()).unwrap_or(0);
+    let limit = [(Resource::Data, MAX_DATA_BYTES), (Resource::Nproc, MAX_TASKS + running_tasks), (Resource::Core, 0)];
+    for (resource, limit) in limit {
+        let limit = getrlimit(resource).maximum.map_or(limit, |maximum| maximum.min(limit));
+        setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?;
     }
-    // The grader's own bound, which is not for runtimes that map much.
+    // Lift the grader's own address space limit, which is too low for some runtimes.
     let maximum = getrlimit(Resource::As).maximum;
     setrlimit(Resource::As, Rlimit { current: maximum, maximum })?;
-    // Who is root here gets no capabilities by that.
+    // Do not grant capabilities to UID 0.
     set_capabilities_secure_bits(CapabilitiesSecureBits::NO_ROOT | CapabilitiesSecureBits::NO_ROOT_LOCKED)?;
-    calls::restrict()
+    seccomp::install_filters()
 }

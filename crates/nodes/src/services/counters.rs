@@ -1,34 +1,34 @@
-//! `g-counter` and `pn-counter`: a read is a sum of what may have been added, and in the end, at every node, one with all
-//! that was acknowledged.
+//! The `g-counter` and `pn-counter` workloads. Every read must be a sum of deltas that may have been added, and each
+//! node's final read must include all acknowledged deltas.
 
-use super::{Known, Model, Turn, Violation, eventual};
-use crate::cluster::workload::{Asking, Workload, field};
+use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual};
+use crate::cluster::workload::{ClientInvocation, NodeWorkload, response_field};
 use schism::check::models::{PnCounter, PnCounterOp};
 use schism::kv::Response;
 use serde_json::{Value, json};
 
-/// A counter.
-pub(crate) struct Counter {
-    /// Whether less than nothing may be added.
-    pub shrinks: bool,
+/// The workload for a replicated counter.
+pub(crate) struct CounterWorkload {
+    /// Whether deltas may be negative.
+    pub allows_decrement: bool,
 }
 
-impl Workload for Counter {
-    fn request(&self, asking: Asking) -> Value {
-        match asking.op.written() {
-            Some(value) if self.shrinks => json!({ "type": "add", "delta": (value % 11) as i64 - 5 }),
+impl NodeWorkload for CounterWorkload {
+    fn request(&self, invocation: ClientInvocation) -> Value {
+        match invocation.op.written_value() {
+            Some(value) if self.allows_decrement => json!({ "type": "add", "delta": (value % 11) as i64 - 5 }),
             Some(value) => json!({ "type": "add", "delta": value % 5 }),
             None => json!({ "type": "read" }),
         }
     }
 
-    fn may_repeat(&self, request: &Value) -> bool {
+    fn is_idempotent(&self, request: &Value) -> bool {
         request["type"] == "read"
     }
 
-    fn answer(&self, _: Asking, request: &Value, answer: &Value) -> Result<Response, String> {
+    fn parse_response(&self, _: ClientInvocation, request: &Value, answer: &Value) -> Result<Response, String> {
         match request["type"] == "read" {
-            true => field::<i64>(answer, "value").map(|_| Response::Value(None)),
+            true => response_field::<i64>(answer, "value").map(|_| Response::Value(None)),
             false => Ok(Response::Done),
         }
     }
@@ -38,14 +38,14 @@ impl Workload for Counter {
     }
 }
 
-impl Model for Counter {
-    fn wrong(&self, turns: &[Turn], _: &Known) -> Vec<Violation> {
-        let typed = |turn: &Turn| match turn.request("delta").as_i64() {
+impl CheckedWorkload for CounterWorkload {
+    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
+        let typed = |call: &RecordedCall| match call.request("delta").as_i64() {
             Some(delta) => {
-                turn.may_be_done().then(|| (PnCounterOp::Add(delta), turn.is_acknowledged().then_some(None)))
+                call.may_have_taken_effect().then(|| (PnCounterOp::Add(delta), call.is_acknowledged().then_some(None)))
             }
-            None => Some((PnCounterOp::Read, Some(Some(turn.answer("value")?)))),
+            None => Some((PnCounterOp::Read, Some(Some(call.response("value")?)))),
         };
-        eventual(turns, typed, |history, final_reads| PnCounter.check_eventual(history, final_reads))
+        check_eventual(calls, typed, |history, final_reads| PnCounter.check_eventual(history, final_reads))
     }
 }

@@ -1,33 +1,36 @@
-//! `echo`: every answer has what was sent.
+//! The `echo` workload: every response must contain the value that was sent.
 
-use super::{Known, Model, Turn, Violation, violation};
-use crate::cluster::workload::{Asking, Workload, field};
+use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, violation};
+use crate::cluster::workload::{ClientInvocation, NodeWorkload, response_field};
 use schism::kv::Response;
 use serde_json::{Value, json};
 
-/// The workload.
-pub(crate) struct Echo;
+/// The `echo` workload and its checker.
+pub(crate) struct EchoWorkload;
 
-impl Workload for Echo {
-    fn request(&self, asking: Asking) -> Value {
-        json!({ "type": "echo", "echo": format!("Please echo {}", asking.operation) })
+impl NodeWorkload for EchoWorkload {
+    fn request(&self, invocation: ClientInvocation) -> Value {
+        json!({ "type": "echo", "echo": format!("Please echo {}", invocation.operation) })
     }
 
-    fn may_repeat(&self, _: &Value) -> bool {
+    fn is_idempotent(&self, _: &Value) -> bool {
         true
     }
 
-    fn answer(&self, _: Asking, _: &Value, answer: &Value) -> Result<Response, String> {
-        field::<Value>(answer, "echo").map(|_| Response::Done)
+    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, String> {
+        response_field::<Value>(response, "echo").map(|_| Response::Done)
     }
 }
 
-impl Model for Echo {
-    fn wrong(&self, turns: &[Turn], _: &Known) -> Vec<Violation> {
-        let of = |turn: &Turn| {
-            let got: Value = turn.answer("echo").filter(|got| got != turn.request("echo"))?;
-            Some(violation(format!("{} sent {} and got {got}", turn.who(), turn.request("echo")), &[turn]))
+impl CheckedWorkload for EchoWorkload {
+    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
+        let check_call = |call: &RecordedCall| {
+            let echoed: Value = call.response("echo").filter(|echoed| echoed != call.request("echo"))?;
+            Some(violation(
+                format!("{} sent {} but received {echoed}", call.describe_client(), call.request("echo")),
+                &[call],
+            ))
         };
-        turns.iter().find_map(of).into_iter().collect()
+        calls.iter().find_map(check_call).into_iter().collect()
     }
 }

@@ -1,46 +1,49 @@
-//! `leader`, which is not one of Maelstrom's: a leader says in which term it leads, and no two nodes lead in one.
+//! The `leader` workload, which is not part of Maelstrom: leaders report their term, and each term has at most one
+//! leader.
 
-use super::{Known, Model, Turn, Violation, violation};
-use crate::cluster::workload::{Asking, Workload, field};
+use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, violation};
+use crate::cluster::workload::{ClientInvocation, NodeWorkload, response_field};
 use schism::kv::Response;
 use schism::trace::HostId;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The workload.
-pub(crate) struct Leader;
+/// The `leader` workload and its checker.
+pub(crate) struct LeaderWorkload;
 
-impl Workload for Leader {
-    fn request(&self, _: Asking) -> Value {
+impl NodeWorkload for LeaderWorkload {
+    fn request(&self, _: ClientInvocation) -> Value {
         json!({ "type": "leader" })
     }
 
-    fn may_repeat(&self, _: &Value) -> bool {
+    fn is_idempotent(&self, _: &Value) -> bool {
         true
     }
 
-    fn answer(&self, _: Asking, _: &Value, answer: &Value) -> Result<Response, String> {
-        field::<u64>(answer, "term").map(|_| Response::Value(None))
+    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, String> {
+        response_field::<u64>(response, "term").map(|_| Response::Value(None))
     }
 }
 
-impl Model for Leader {
-    /// Who leads has said so before it answers as the leader, and no other node ever says it of that term.
-    fn wrong(&self, turns: &[Turn], Known { leaders, .. }: &Known) -> Vec<Violation> {
-        let answers = || turns.iter().filter_map(|turn| Some((turn, turn.answer::<u64>("term")?, turn.node()?)));
-        let has_said = |term: u64, node: HostId| leaders.get(&term).is_some_and(|nodes| nodes.contains(&node));
-        if let Some((turn, term, node)) = answers().find(|(_, term, node)| !has_said(*term, *node)) {
+impl CheckedWorkload for LeaderWorkload {
+    /// Checks that a node reports its role before it responds as leader, and that no two nodes lead the same term.
+    fn check(&self, calls: &[RecordedCall], CheckContext { leaders, .. }: &CheckContext) -> Vec<Violation> {
+        let responses = || calls.iter().filter_map(|call| Some((call, call.response::<u64>("term")?, call.node()?)));
+        let has_reported = |term: u64, node: HostId| leaders.get(&term).is_some_and(|nodes| nodes.contains(&node));
+        if let Some((call, term, node)) = responses().find(|(_, term, node)| !has_reported(*term, *node)) {
             let sentence = format!(
-                "{} was answered by {node} as the leader of term {term}, and {node} had not said that this is its role",
-                turn.who()
+                "{} received a response from {node} as leader of term {term}, but {node} had not reported that role",
+                call.describe_client()
             );
-            return vec![violation(sentence, &[turn])];
+            return vec![violation(sentence, &[call])];
         }
         let Some((term, nodes)) = leaders.iter().find(|(_, nodes)| nodes.len() > 1) else { return Vec::new() };
         let names: Vec<String> = nodes.iter().map(HostId::to_string).collect();
-        let served: BTreeMap<HostId, &Turn> =
-            answers().filter(|(_, of, _)| of == term).map(|(turn, _, node)| (node, turn)).collect();
-        let sentence = format!("{} led in the same term, {term}", names.join(" and "));
+        let served: BTreeMap<HostId, &RecordedCall> = responses()
+            .filter(|(_, response_term, _)| response_term == term)
+            .map(|(call, _, node)| (node, call))
+            .collect();
+        let sentence = format!("{} were leaders in the same term ({term})", names.join(" and "));
         vec![violation(sentence, &served.into_values().collect::<Vec<_>>())]
     }
 }

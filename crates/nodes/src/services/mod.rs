@@ -1,7 +1,7 @@
-//! Maelstrom's workloads but that of the store: what clients ask in each, and the model of what they may be told. The first
-//! answer of each kind that the model does not allow is the evidence.
+//! The Maelstrom workloads other than `lin-kv`, each with a checker for its responses. A checker reports the first
+//! violation of each kind.
 //!
-//! One file each, or one for two that are alike; [`model`] joins them with their names.
+//! Each file holds one workload, or two similar ones. [`checked_workload`] looks them up by service.
 
 mod counters;
 mod echo;
@@ -13,12 +13,12 @@ mod transactions;
 mod unique_ids;
 
 use crate::cluster::NodesCluster;
-use crate::cluster::program::Service;
-use crate::cluster::workload::{Exchange, Workload};
-use schism::check::{Budget, Certificate, CheckName, Evidence, Invocation, Violation, seconds};
-use schism::history::transaction::Consistency;
-use schism::history::{History, Operation, Status};
-use schism::run::{Judge, Judged};
+use crate::cluster::program::NodeService;
+use crate::cluster::workload::{Exchange, NodeWorkload};
+use schism::check::{Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds};
+use schism::history::transaction::ConsistencyLevel;
+use schism::history::{History, Operation, OperationStatus};
+use schism::run::{Checker, CheckerResult};
 use schism::trace::HostId;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -26,131 +26,131 @@ use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What the nodes are asked, and which answers are right; `None`: a store is judged as all stores are.
-pub(crate) fn model(service: Service) -> Option<Arc<dyn Model>> {
+/// Returns the workload and checker for `service`, or `None` for `lin-kv`, which uses the standard key-value checks.
+pub(crate) fn checked_workload(service: NodeService) -> Option<Arc<dyn CheckedWorkload>> {
     Some(match service {
-        Service::LinKv => return None,
-        Service::Echo => Arc::new(echo::Echo),
-        Service::UniqueIds => Arc::new(unique_ids::UniqueIds),
-        Service::Broadcast => Arc::new(sets::BROADCAST),
-        Service::GSet => Arc::new(sets::G_SET),
-        Service::GCounter => Arc::new(counters::Counter { shrinks: false }),
-        Service::PnCounter => Arc::new(counters::Counter { shrinks: true }),
-        Service::TxnListAppend => Arc::new(transactions::ListAppend),
-        Service::Leader => Arc::new(leader::Leader),
+        NodeService::LinKv => return None,
+        NodeService::Echo => Arc::new(echo::EchoWorkload),
+        NodeService::UniqueIds => Arc::new(unique_ids::UniqueIdsWorkload),
+        NodeService::Broadcast => Arc::new(sets::BROADCAST),
+        NodeService::GSet => Arc::new(sets::G_SET),
+        NodeService::GCounter => Arc::new(counters::CounterWorkload { allows_decrement: false }),
+        NodeService::PnCounter => Arc::new(counters::CounterWorkload { allows_decrement: true }),
+        NodeService::TxnListAppend => Arc::new(transactions::ListAppendWorkload),
+        NodeService::Leader => Arc::new(leader::LeaderWorkload),
     })
 }
 
-/// A workload with a model of its right answers.
-pub(crate) trait Model: Workload {
-    /// What is wrong with what was said, in the order of the history: the first of each kind.
-    fn wrong(&self, turns: &[Turn], known: &Known) -> Vec<Violation>;
+/// A workload that can check its own responses.
+pub(crate) trait CheckedWorkload: NodeWorkload {
+    /// Returns the first violation of each kind, in history order.
+    fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation>;
 }
 
-/// What is known beside the answers.
-pub(crate) struct Known {
-    /// Which nodes have said that they lead, by term.
+/// The information that a checker needs in addition to the responses.
+pub(crate) struct CheckContext {
+    /// The nodes that have reported being leader, by term.
     pub leaders: BTreeMap<u64, BTreeSet<HostId>>,
-    /// What transactions are held to.
-    pub promised: Consistency,
+    /// The consistency model that transactions must satisfy.
+    pub consistency: ConsistencyLevel,
 }
 
-/// Judges what clients asked the nodes of a cluster.
-pub(crate) struct ServiceJudge {
-    /// Knows what was asked and answered.
+/// Checks the responses of a cluster's nodes against their workload.
+pub(crate) struct ServiceChecker {
+    /// The cluster that recorded the requests and responses.
     pub cluster: NodesCluster,
-    /// Knows what is right.
-    pub model: Arc<dyn Model>,
-    /// What transactions are held to.
-    pub consistency: Consistency,
+    /// The workload that checks them.
+    pub workload: Arc<dyn CheckedWorkload>,
+    /// The consistency model that transactions must satisfy.
+    pub consistency: ConsistencyLevel,
 }
 
-impl Judge for ServiceJudge {
-    fn judge(&self, history: &History, _budget: Budget) -> Judged {
-        let known = Known { leaders: self.cluster.leaders(), promised: self.consistency };
-        let violations = self.model.wrong(&turns(history, &self.cluster.exchanges()), &known);
-        Judged { linearizable: Some(violations.is_empty()), violations }
+impl Checker for ServiceChecker {
+    fn check(&self, history: &History, _budget: SearchBudget) -> CheckerResult {
+        let context = CheckContext { leaders: self.cluster.leaders(), consistency: self.consistency };
+        let violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
+        CheckerResult { linearizable: Some(violations.is_empty()), violations }
     }
 }
 
-/// An operation with what was said in it.
-pub(crate) struct Turn<'a> {
-    /// The operation.
+/// An operation of the history together with its request and response.
+pub(crate) struct RecordedCall<'a> {
+    /// The operation in the history.
     pub operation: &'a Operation,
-    said: &'a Exchange,
+    exchange: &'a Exchange,
 }
 
-fn turns<'a>(history: &'a History, exchanges: &'a BTreeMap<u32, Exchange>) -> Vec<Turn<'a>> {
-    let of = |operation: &'a Operation| Some(Turn { operation, said: exchanges.get(&operation.id)? });
-    history.operations.iter().filter_map(of).collect()
+fn recorded_calls<'a>(history: &'a History, exchanges: &'a BTreeMap<u32, Exchange>) -> Vec<RecordedCall<'a>> {
+    let to_call = |operation: &'a Operation| Some(RecordedCall { operation, exchange: exchanges.get(&operation.id)? });
+    history.operations.iter().filter_map(to_call).collect()
 }
 
-impl Turn<'_> {
-    /// The request's type.
+impl RecordedCall<'_> {
+    /// Returns the type of the request.
     fn kind(&self) -> &str {
-        self.said.request["type"].as_str().unwrap_or_default()
+        self.exchange.request["type"].as_str().unwrap_or_default()
     }
 
-    /// A field of the request.
+    /// Returns a field of the request.
     fn request(&self, field: &str) -> &Value {
-        &self.said.request[field]
+        &self.exchange.request[field]
     }
 
-    /// The node that answered.
+    /// Returns the node that responded.
     fn node(&self) -> Option<HostId> {
-        Some(self.said.answer.as_ref()?.0)
+        Some(self.exchange.response.as_ref()?.0)
     }
 
-    /// A field of the answer, if one came. Its form was checked when it did.
-    fn answer<T: DeserializeOwned>(&self, field: &str) -> Option<T> {
-        let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(&self.said.answer.as_ref()?.1).ok()?;
+    /// Returns a field of the response, if there was one. Its type was validated on receipt.
+    fn response<T: DeserializeOwned>(&self, field: &str) -> Option<T> {
+        let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(&self.exchange.response.as_ref()?.1).ok()?;
         serde_json::from_str(fields.get(field)?.get()).ok()
     }
 
     fn is_acknowledged(&self) -> bool {
-        matches!(self.operation.status, Status::Ok { .. })
+        matches!(self.operation.status, OperationStatus::Ok { .. })
     }
 
-    /// Whether it may have been carried out.
-    fn may_be_done(&self) -> bool {
-        self.operation.status != Status::Fail
+    /// Returns `true` unless the operation definitely failed.
+    fn may_have_taken_effect(&self) -> bool {
+        self.operation.status != OperationStatus::Fail
     }
 
-    /// Who asked, and when the answer came.
-    fn who(&self) -> String {
-        format!("client {} at {}", self.operation.client, seconds(self.operation.end_ns))
+    /// Describes the client and the time of the response.
+    fn describe_client(&self) -> String {
+        format!("client {} at {}", self.operation.client, format_seconds(self.operation.end_ns))
     }
 }
 
-fn violation(sentence: String, turns: &[&Turn]) -> Violation {
-    let ended = turns.iter().map(|turn| turn.operation.end_ns).filter(|end_ns| *end_ns < u64::MAX);
-    let at_ns = ended.max();
-    let operations = turns.iter().map(|turn| turn.operation.id).collect();
+fn violation(sentence: String, calls: &[&RecordedCall]) -> Violation {
+    let end_times = calls.iter().map(|call| call.operation.end_ns).filter(|end_ns| *end_ns < u64::MAX);
+    let at_ns = end_times.max();
+    let operations = calls.iter().map(|call| call.operation.id).collect();
     let certificate = Certificate { sentence, operations, at_ns, ..Certificate::default() };
     Violation { check: CheckName::Service, certificate }
 }
 
 /// The eventual-consistency check of a model, given a history and its final reads.
-type EventualCheck<Op, Ret> = fn(&[Invocation<Op, Ret>], &[(usize, String)]) -> Vec<Evidence>;
+type EventualCheck<Op, Ret> = fn(&[Invocation<Op, Ret>], &[(usize, String)]) -> Vec<ViolationEvidence>;
 
-/// Checks `turns` for eventual consistency. `typed` gives the request of a turn and its response, or `None` to leave it out.
-fn eventual<Op, Ret>(
-    turns: &[Turn],
-    typed: impl Fn(&Turn) -> Option<(Op, Option<Ret>)>,
+/// Checks `calls` for eventual consistency. `typed` returns the request and response of a call, or `None` to omit it.
+fn check_eventual<Op, Ret>(
+    calls: &[RecordedCall],
+    typed: impl Fn(&RecordedCall) -> Option<(Op, Option<Ret>)>,
     check: EventualCheck<Op, Ret>,
 ) -> Vec<Violation> {
-    // A node's final read is the last one that it answered, if that began after every update had.
-    let updates = turns.iter().filter(|turn| turn.kind() != "read");
-    let updated_ns = updates.map(|turn| turn.operation.start_ns).max().unwrap_or(0);
+    // A node's final read is the last one that it served, provided that it started after every update had started.
+    let updates = calls.iter().filter(|call| call.kind() != "read");
+    let updated_ns = updates.map(|call| call.operation.start_ns).max().unwrap_or(0);
     let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), BTreeMap::new());
-    for turn in turns {
-        let Some((op, ret)) = typed(turn) else { continue };
-        if let Some(node) = turn.node().filter(|_| ret.is_some() && turn.operation.start_ns > updated_ns) {
+    for call in calls {
+        let Some((op, ret)) = typed(call) else { continue };
+        if let Some(node) = call.node().filter(|_| ret.is_some() && call.operation.start_ns > updated_ns) {
             final_reads.insert(node, (history.len(), node.to_string()));
         }
-        operations.push(turn.operation);
-        history.push(Invocation::from_operation(turn.operation, op, ret));
+        operations.push(call.operation);
+        history.push(Invocation::from_operation(call.operation, op, ret));
     }
     let evidence = check(&history, &final_reads.into_values().collect::<Vec<_>>());
-    evidence.into_iter().map(|found| found.into_violation(CheckName::Service, &operations)).collect()
+    evidence.into_iter().map(|item| item.into_violation(CheckName::Service, &operations)).collect()
 }

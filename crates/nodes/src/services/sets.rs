@@ -1,43 +1,45 @@
-//! `broadcast` and `g-set`: a read has nothing that nobody had added, and in the end, at every node, all that was
-//! acknowledged.
+//! The `broadcast` and `g-set` workloads. A read may contain only elements that were added, and each node's final read
+//! must contain all acknowledged elements.
 
-use super::{Known, Model, Turn, Violation, eventual};
-use crate::cluster::workload::{Asking, Workload, field};
-use schism::check::models::{self, SetAnswer, SetOp};
+use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual};
+use crate::cluster::workload::{ClientInvocation, NodeWorkload, response_field};
+use schism::check::models::{self, SetOp, SetResponse};
 use schism::kv::Response;
 use serde_json::{Value, json};
 
-/// A set that only grows, with the words of its workload.
-pub(crate) struct Set {
-    /// The type of a request that adds.
-    add: &'static str,
-    /// Its field with what is added.
-    element: &'static str,
-    /// The field of a read's answer with all elements.
-    elements: &'static str,
+/// A grow-only set workload, parameterized by its message field names.
+pub(crate) struct SetWorkload {
+    /// The type of the request that adds an element.
+    add_type: &'static str,
+    /// The request field that holds the element.
+    element_field: &'static str,
+    /// The field of a read response that holds all elements.
+    elements_field: &'static str,
 }
 
-/// The workload `broadcast`.
-pub(crate) const BROADCAST: Set = Set { add: "broadcast", element: "message", elements: "messages" };
-/// The workload `g-set`.
-pub(crate) const G_SET: Set = Set { add: "add", element: "element", elements: "value" };
+/// The `broadcast` workload.
+pub(crate) const BROADCAST: SetWorkload =
+    SetWorkload { add_type: "broadcast", element_field: "message", elements_field: "messages" };
+/// The `g-set` workload.
+pub(crate) const G_SET: SetWorkload =
+    SetWorkload { add_type: "add", element_field: "element", elements_field: "value" };
 
-impl Workload for Set {
-    fn request(&self, asking: Asking) -> Value {
-        match asking.op.written() {
-            Some(value) => json!({ "type": self.add, self.element: value }),
+impl NodeWorkload for SetWorkload {
+    fn request(&self, invocation: ClientInvocation) -> Value {
+        match invocation.op.written_value() {
+            Some(value) => json!({ "type": self.add_type, self.element_field: value }),
             None => json!({ "type": "read" }),
         }
     }
 
-    /// To add an element twice does no harm.
-    fn may_repeat(&self, _: &Value) -> bool {
+    /// Adding an element is idempotent.
+    fn is_idempotent(&self, _: &Value) -> bool {
         true
     }
 
-    fn answer(&self, _: Asking, request: &Value, answer: &Value) -> Result<Response, String> {
+    fn parse_response(&self, _: ClientInvocation, request: &Value, response: &Value) -> Result<Response, String> {
         match request["type"] == "read" {
-            true => field::<Vec<u64>>(answer, self.elements).map(|_| Response::Value(None)),
+            true => response_field::<Vec<u64>>(response, self.elements_field).map(|_| Response::Value(None)),
             false => Ok(Response::Done),
         }
     }
@@ -47,13 +49,13 @@ impl Workload for Set {
     }
 }
 
-impl Model for Set {
-    fn wrong(&self, turns: &[Turn], _: &Known) -> Vec<Violation> {
+impl CheckedWorkload for SetWorkload {
+    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
         // As in Maelstrom, an element may be read even if its add failed.
-        let typed = |turn: &Turn| match turn.request(self.element).as_u64() {
-            Some(element) => Some((SetOp::Add(element), turn.is_acknowledged().then_some(SetAnswer::Added))),
-            None => Some((SetOp::Read, Some(SetAnswer::Elements(turn.answer(self.elements)?)))),
+        let typed = |call: &RecordedCall| match call.request(self.element_field).as_u64() {
+            Some(element) => Some((SetOp::Add(element), call.is_acknowledged().then_some(SetResponse::Added))),
+            None => Some((SetOp::Read, Some(SetResponse::Elements(call.response(self.elements_field)?)))),
         };
-        eventual(turns, typed, |history, final_reads| models::Set.check_eventual(history, final_reads))
+        check_eventual(calls, typed, |history, final_reads| models::Set.check_eventual(history, final_reads))
     }
 }

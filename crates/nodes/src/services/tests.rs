@@ -1,31 +1,31 @@
-//! Conversations by hand, one answer after the other, and what the models find wrong with them.
+//! Tests of the service checkers on handwritten sequential histories.
 
 use super::*;
-use schism::kv::{Key, Op, Response, Tag};
+use schism::kv::{Key, Op, RequestId, Response};
 use serde_json::json;
 
-/// A history in which each turn takes half a second, and the next begins a second after it. Those without an answer have an
-/// unknown outcome. Client 0 asks, and n1 answers.
-fn judged(service: Service, said: &[(Value, Option<Value>)]) -> Vec<String> {
-    let known = Known { leaders: BTreeMap::new(), promised: Consistency::StrictSerializable };
-    judged_with(service, said, &known)
+/// Checks a history of calls from client 0 to n1 and returns the violation messages. Calls start a second apart and
+/// take half a second. A call without a response has an unknown outcome.
+fn violations(service: NodeService, calls: &[(Value, Option<Value>)]) -> Vec<String> {
+    let context = CheckContext { leaders: BTreeMap::new(), consistency: ConsistencyLevel::StrictSerializable };
+    violations_with(service, calls, &context)
 }
 
-fn judged_with(service: Service, said: &[(Value, Option<Value>)], known: &Known) -> Vec<String> {
+fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], context: &CheckContext) -> Vec<String> {
     let mut history = History::default();
     let mut exchanges = BTreeMap::new();
-    for (id, (request, answer)) in (0..).zip(said) {
+    for (id, (request, response)) in (0..).zip(calls) {
         let start_ns = u64::from(id) * 1_000_000_000;
-        let (status, end_ns) = match answer {
-            Some(_) => (Status::Ok { outcome: Response::Done, by: None }, start_ns + 500_000_000),
-            None => (Status::Info, u64::MAX),
+        let (status, end_ns) = match response {
+            Some(_) => (OperationStatus::Ok { outcome: Response::Done, by: None }, start_ns + 500_000_000),
+            None => (OperationStatus::Info, u64::MAX),
         };
-        let (tag, op) = (Tag { session: 0, sequence: 1 }, Op::Get { key: Key(0) });
+        let (request_id, op) = (RequestId { session: 0, sequence: 1 }, Op::Get { key: Key(0) });
         let planned_ns = start_ns;
         history.operations.push(Operation {
             id,
             client: 0,
-            tag,
+            tag: request_id,
             op,
             planned_ns,
             start_ns,
@@ -33,93 +33,104 @@ fn judged_with(service: Service, said: &[(Value, Option<Value>)], known: &Known)
             status,
             attempts: 1,
         });
-        let answer = answer.as_ref().map(|answer| (HostId(1), answer.to_string().into()));
-        exchanges.insert(id, Exchange { request: request.clone(), answer });
+        let response = response.as_ref().map(|response| (HostId(1), response.to_string().into()));
+        exchanges.insert(id, Exchange { request: request.clone(), response });
     }
-    let model = model(service).expect("it is no store");
-    model.wrong(&turns(&history, &exchanges), known).into_iter().map(|found| found.certificate.sentence).collect()
+    let workload = checked_workload(service).expect("the service has its own checker");
+    workload
+        .check(&recorded_calls(&history, &exchanges), context)
+        .into_iter()
+        .map(|violation| violation.certificate.sentence)
+        .collect()
 }
 
-/// Expects one finding with these words, or none.
+/// Asserts that some violation contains `expected`, or that there is none if `expected` is empty.
 #[track_caller]
-fn expect(service: Service, said: &[(Value, Option<Value>)], words: &str) {
-    let found = judged(service, said);
-    let is_right = if words.is_empty() { found.is_empty() } else { found.iter().any(|told| told.contains(words)) };
-    assert!(is_right, "expected `{words}`, found {found:?}");
+fn assert_violation(service: NodeService, calls: &[(Value, Option<Value>)], expected: &str) {
+    let found = violations(service, calls);
+    let is_as_expected =
+        if expected.is_empty() { found.is_empty() } else { found.iter().any(|message| message.contains(expected)) };
+    assert!(is_as_expected, "expected `{expected}`, found {found:?}");
 }
 
 #[test]
-fn an_echo_is_what_was_sent() {
-    let echo = |answer| (json!({ "type": "echo", "echo": "Please echo 7" }), answer);
-    expect(Service::Echo, &[echo(Some(json!({ "echo": "Please echo 7" }))), echo(None)], "");
-    expect(Service::Echo, &[echo(Some(json!({ "echo": "Please echo 8" })))], "and got");
+fn echo_must_return_the_sent_value() {
+    let echo = |response| (json!({ "type": "echo", "echo": "Please echo 7" }), response);
+    assert_violation(NodeService::Echo, &[echo(Some(json!({ "echo": "Please echo 7" }))), echo(None)], "");
+    assert_violation(NodeService::Echo, &[echo(Some(json!({ "echo": "Please echo 8" })))], "but received");
 }
 
 #[test]
-fn ids_differ() {
+fn generated_ids_must_be_unique() {
     let id = |id: Value| (json!({ "type": "generate" }), Some(json!({ "id": id })));
-    expect(Service::UniqueIds, &[id(json!(1)), id(json!("1")), (json!({ "type": "generate" }), None)], "");
-    expect(Service::UniqueIds, &[id(json!(1)), id(json!(1))], "had got");
+    assert_violation(
+        NodeService::UniqueIds,
+        &[id(json!(1)), id(json!("1")), (json!({ "type": "generate" }), None)],
+        "",
+    );
+    assert_violation(NodeService::UniqueIds, &[id(json!(1)), id(json!(1))], "had already received");
 }
 
 #[test]
-fn what_was_added_to_a_set_is_read_in_the_end_and_nothing_else() {
-    let words = [(Service::Broadcast, "broadcast", "message", "messages"), (Service::GSet, "add", "element", "value")];
-    for (service, add, element, elements) in words {
-        let asked = |value: u64| json!({ "type": add, element: value });
-        let sent = |value| (asked(value), Some(json!({})));
+fn final_set_reads_contain_exactly_the_added_elements() {
+    let cases =
+        [(NodeService::Broadcast, "broadcast", "message", "messages"), (NodeService::GSet, "add", "element", "value")];
+    for (service, add, element, elements) in cases {
+        let request = |value: u64| json!({ "type": add, element: value });
+        let sent = |value| (request(value), Some(json!({})));
         let read = |values: &[u64]| (json!({ "type": "read" }), Some(json!({ elements: values })));
-        expect(service, &[sent(1), read(&[]), sent(2), read(&[2, 1])], "");
-        expect(service, &[sent(1), (asked(2), None), read(&[1])], "");
-        expect(service, &[sent(1), (asked(2), None), read(&[1, 2])], "");
-        expect(service, &[sent(1), sent(2), read(&[2])], "is without it");
-        expect(service, &[read(&[2]), sent(2), read(&[2])], "nobody had added");
-        expect(service, &[sent(1), read(&[1, 1])], "twice");
+        assert_violation(service, &[sent(1), read(&[]), sent(2), read(&[2, 1])], "");
+        assert_violation(service, &[sent(1), (request(2), None), read(&[1])], "");
+        assert_violation(service, &[sent(1), (request(2), None), read(&[1, 2])], "");
+        assert_violation(service, &[sent(1), sent(2), read(&[2])], "is missing from the final read");
+        assert_violation(service, &[read(&[2]), sent(2), read(&[2])], "had not been added");
+        assert_violation(service, &[sent(1), read(&[1, 1])], "twice");
     }
 }
 
 #[test]
-fn a_counter_counts_what_was_added() {
-    let asked = |delta: i64| json!({ "type": "add", "delta": delta });
-    let add = |delta| (asked(delta), Some(json!({})));
+fn counter_reads_must_match_the_added_deltas() {
+    let request = |delta: i64| json!({ "type": "add", "delta": delta });
+    let add = |delta| (request(delta), Some(json!({})));
     let read = |sum: i64| (json!({ "type": "read" }), Some(json!({ "value": sum })));
-    for service in [Service::GCounter, Service::PnCounter] {
-        expect(service, &[add(2), read(0), (asked(3), None), read(2)], "");
-        expect(service, &[add(2), read(2), (asked(3), None), read(5)], "");
-        expect(service, &[add(2), read(3)], "at most 2");
-        expect(service, &[add(2), add(1), read(2)], "3 had been acknowledged");
-        expect(service, &[add(2), (asked(3), None), read(4)], "does not explain");
+    for service in [NodeService::GCounter, NodeService::PnCounter] {
+        assert_violation(service, &[add(2), read(0), (request(3), None), read(2)], "");
+        assert_violation(service, &[add(2), read(2), (request(3), None), read(5)], "");
+        assert_violation(service, &[add(2), read(3)], "at most 2");
+        assert_violation(service, &[add(2), add(1), read(2)], "3 had been acknowledged");
+        assert_violation(service, &[add(2), (request(3), None), read(4)], "does not explain");
     }
-    expect(Service::PnCounter, &[add(2), add(-3), read(-3), add(1), read(0)], "");
-    expect(Service::PnCounter, &[add(2), add(-3), read(-4)], "at least -3");
+    assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-3), add(1), read(0)], "");
+    assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-4)], "at least -3");
 }
 
 #[test]
-fn in_each_term_one_node_leads() {
-    let known = |led: &[(u64, &[u16])]| Known {
-        leaders: led.iter().map(|(term, nodes)| (*term, nodes.iter().copied().map(HostId).collect())).collect(),
-        promised: Consistency::StrictSerializable,
+fn each_term_has_at_most_one_leader() {
+    let context = |by_term: &[(u64, &[u16])]| CheckContext {
+        leaders: by_term.iter().map(|(term, nodes)| (*term, nodes.iter().copied().map(HostId).collect())).collect(),
+        consistency: ConsistencyLevel::StrictSerializable,
     };
-    let asked = [(json!({ "type": "leader" }), Some(json!({ "term": 2 }))), (json!({ "type": "leader" }), None)];
-    let of = |led| judged_with(Service::Leader, &asked, &known(led));
-    assert!(of(&[(1, &[2]), (2, &[1])]).is_empty());
-    assert!(of(&[(1, &[2])])[0].contains("had not said"));
-    assert!(of(&[(2, &[1, 3])])[0].contains("n1 and n3 led in the same term, 2"));
+    let calls = [(json!({ "type": "leader" }), Some(json!({ "term": 2 }))), (json!({ "type": "leader" }), None)];
+    let check = |by_term| violations_with(NodeService::Leader, &calls, &context(by_term));
+    assert!(check(&[(1, &[2]), (2, &[1])]).is_empty());
+    assert!(check(&[(1, &[2])])[0].contains("had not reported"));
+    assert!(check(&[(2, &[1, 3])])[0].contains("n1 and n3 were leaders in the same term (2)"));
 }
 
 #[test]
-fn a_transaction_is_answered_step_by_step() {
-    let put = crate::cluster::workload::Asking { client: 3, operation: 7, op: Op::Put { key: Key(3), value: 1 } };
-    let (service, write, good, bad) = (Service::TxnListAppend, "append", json!([8]), json!(8));
-    let model = model(service).unwrap();
-    let kinds = |request: Value| request["txn"].as_array().unwrap().iter().any(|step| step[0] == write);
-    assert!(kinds(model.request(put)), "{service:?}");
+fn transaction_responses_must_match_the_requested_steps() {
+    let put =
+        crate::cluster::workload::ClientInvocation { client: 3, operation: 7, op: Op::Put { key: Key(3), value: 1 } };
+    let (service, write, good, bad) = (NodeService::TxnListAppend, "append", json!([8]), json!(8));
+    let workload = checked_workload(service).unwrap();
+    let has_append = |request: Value| request["txn"].as_array().unwrap().iter().any(|step| step[0] == write);
+    assert!(has_append(workload.request(put)), "{service:?}");
     let request = json!({ "type": "txn", "txn": [["r", 3, null], [write, 3, 8], ["r", 3, null]] });
-    assert!(!model.may_repeat(&request));
-    assert!(model.may_repeat(&json!({ "txn": [["r", 3, null]] })));
-    let told = |txn: Value| model.answer(put, &request, &json!({ "txn": txn }));
-    assert!(told(json!([["r", 3, null], [write, 3, 8], ["r", 3, good]])).is_ok());
-    let wrong = [
+    assert!(!workload.is_idempotent(&request));
+    assert!(workload.is_idempotent(&json!({ "txn": [["r", 3, null]] })));
+    let parse = |txn: Value| workload.parse_response(put, &request, &json!({ "txn": txn }));
+    assert!(parse(json!([["r", 3, null], [write, 3, 8], ["r", 3, good]])).is_ok());
+    let invalid = [
         json!([["r", 3, good], [write, 3, 8]]),
         json!([["r", 4, good], [write, 3, 8], ["r", 3, good]]),
         json!([["r", 3, good], [write, 3, 9], ["r", 3, good]]),
@@ -127,12 +138,12 @@ fn a_transaction_is_answered_step_by_step() {
         json!([["r", 3], [write, 3, 8], ["r", 3, good]]),
         json!("done"),
     ];
-    for txn in wrong {
-        assert!(told(txn.clone()).is_err(), "{txn}");
+    for txn in invalid {
+        assert!(parse(txn.clone()).is_err(), "{txn}");
     }
     let transaction =
         |read: Value| (json!({ "type": "txn", "txn": [["r", 3, null]] }), Some(json!({ "txn": [["r", 3, read]] })));
     let wrote = (json!({ "type": "txn", "txn": [[write, 3, 8]] }), Some(json!({ "txn": [[write, 3, 8]] })));
-    expect(service, &[wrote.clone(), transaction(good)], "");
-    expect(service, &[wrote, transaction(json!(null))], "G-single-realtime");
+    assert_violation(service, &[wrote.clone(), transaction(good)], "");
+    assert_violation(service, &[wrote, transaction(json!(null))], "G-single-realtime");
 }

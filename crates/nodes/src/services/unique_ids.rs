@@ -1,40 +1,47 @@
-//! `unique-ids`: no two answers are equal.
+//! The `unique-ids` workload: all generated IDs must be distinct.
 
-use super::{Known, Model, Turn, Violation, violation};
-use crate::cluster::workload::{Asking, Workload, field};
+use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, violation};
+use crate::cluster::workload::{ClientInvocation, NodeWorkload, response_field};
 use schism::kv::Response;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The workload.
-pub(crate) struct UniqueIds;
+/// The `unique-ids` workload and its checker.
+pub(crate) struct UniqueIdsWorkload;
 
-impl Workload for UniqueIds {
-    fn request(&self, _: Asking) -> Value {
+impl NodeWorkload for UniqueIdsWorkload {
+    fn request(&self, _: ClientInvocation) -> Value {
         json!({ "type": "generate" })
     }
 
-    /// An id that is lost does no harm.
-    fn may_repeat(&self, _: &Value) -> bool {
+    /// A retry is safe because an unused ID does no harm.
+    fn is_idempotent(&self, _: &Value) -> bool {
         true
     }
 
-    fn answer(&self, _: Asking, _: &Value, answer: &Value) -> Result<Response, String> {
-        match field(answer, "id")? {
-            Value::Null => Err("has an `id` that is null".to_owned()),
+    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, String> {
+        match response_field(response, "id")? {
+            Value::Null => Err("has a null `id`".to_owned()),
             _ => Ok(Response::Done),
         }
     }
 }
 
-impl Model for UniqueIds {
-    fn wrong(&self, turns: &[Turn], _: &Known) -> Vec<Violation> {
-        let mut seen: BTreeMap<String, &Turn> = BTreeMap::new();
-        let twice = turns.iter().find_map(|turn| {
-            let id = turn.answer::<Value>("id")?.to_string();
-            let before = seen.insert(id.clone(), turn)?;
-            Some(violation(format!("{} got the id {id}, which {} had got", turn.who(), before.who()), &[before, turn]))
+impl CheckedWorkload for UniqueIdsWorkload {
+    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
+        let mut seen: BTreeMap<String, &RecordedCall> = BTreeMap::new();
+        let duplicate = calls.iter().find_map(|call| {
+            let id = call.response::<Value>("id")?.to_string();
+            let earlier = seen.insert(id.clone(), call)?;
+            Some(violation(
+                format!(
+                    "{} received the ID {id}, which {} had already received",
+                    call.describe_client(),
+                    earlier.describe_client()
+                ),
+                &[earlier, call],
+            ))
         });
-        twice.into_iter().collect()
+        duplicate.into_iter().collect()
     }
 }

@@ -1,16 +1,17 @@
-//! What nodes may do because Maelstrom's may: speak for others, refuse a cas, ask services, and go by their own clock.
+//! Tests of Maelstrom compatibility: forwarding with the original sender, failed cas, built-in services and real-time
+//! nodes.
 
-use super::{BRIEF, CUT, ONE_NODE, checks, made, python, scenario};
+use super::{ONE_NODE, PARTITION, THREE_NODES, failed_checks, python, run_program, scenario};
 use schism::check::CheckName;
-use schism::run::{Options, Run, Verdict, run};
-use schism_nodes::{Pace, Service, system};
+use schism::run::{CompletedRun, RunOptions, Verdict, run};
+use schism_nodes::{ClockMode, NodeService, system};
 
-fn told(run: &Run) -> String {
+fn diagnostics(run: &CompletedRun) -> String {
     format!("{:?} {:?}", run.outcome.violations, run.outcome.inconclusive)
 }
 
-/// Every node hands what it is asked on to the first, in the name of who asked: so that one answers the client itself.
-const HANDS_ON: &str = r#"
+/// Forwards every request to the first node with the client as the sender, so that the first node responds directly.
+const FORWARD_TO_FIRST: &str = r#"
 def at_first(handler):
     def handle(message):
         if node.id == node.ids[0]:
@@ -21,9 +22,9 @@ def at_first(handler):
 "#;
 
 #[test]
-fn a_message_goes_out_in_the_name_that_the_program_gives() {
-    let (_folder, command) = python(&format!(
-        r#"{HANDS_ON}
+fn messages_keep_the_sender_that_the_program_specifies() {
+    let (_dir, command) = python(&format!(
+        r#"{FORWARD_TO_FIRST}
 store = {{}}
 
 @node.on("read")
@@ -39,15 +40,15 @@ def write(message):
 
 node.run()"#
     ));
-    let run = made(&format!("{BRIEF}cas = 0\n"), &command, Service::LinKv, 3).expect("it runs");
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", told(&run));
+    let run = run_program(&format!("{THREE_NODES}cas = 0\n"), &command, NodeService::LinKv, 3).expect("the run failed");
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
     assert_eq!(run.outcome.acks_by_node["n1"], 120, "{:?}", run.outcome.acks_by_node);
 }
 
-/// Code 22 says what the store holds, or does not: it is no refusal to serve.
+/// Error code 22 is information about the stored value, not a refusal to serve the request.
 #[test]
-fn a_cas_that_is_refused_is_served() {
-    let (_folder, command) = python(
+fn cas_mismatch_counts_as_acknowledged() {
+    let (_dir, command) = python(
         r#"
 store = {}
 
@@ -72,16 +73,17 @@ def cas(message):
 
 node.run()"#,
     );
-    let run = made(&format!("{ONE_NODE}get = 1\nput = 1\ncas = 12\n"), &command, Service::LinKv, 3).expect("it runs");
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", told(&run));
+    let run = run_program(&format!("{ONE_NODE}get = 1\nput = 1\ncas = 12\n"), &command, NodeService::LinKv, 3)
+        .expect("the run failed");
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
     assert_eq!((run.outcome.acked, run.outcome.failed), (90, 0));
 }
 
-/// Nodes that keep nothing themselves, and ask a service: the store is as good as that is.
+/// Stateless nodes that proxy to a built-in service have exactly that service's consistency.
 #[test]
-fn the_services_keep_what_they_promise_and_no_more() {
-    let of = |service: &str| {
-        let (_folder, command) = python(&format!(
+fn builtin_services_provide_exactly_their_consistency() {
+    let run_with = |service: &str| {
+        let (_dir, command) = python(&format!(
             r#"
 def ask(message):
     body = {{name: value for name, value in message["body"].items() if name not in ("msg_id", "op")}}
@@ -93,18 +95,22 @@ for kind in ("read", "write", "cas"):
     node.on(kind)(ask)
 node.run()"#
         ));
-        made(&format!("{BRIEF}{CUT}"), &command, Service::LinKv, 3).expect("it runs")
+        run_program(&format!("{THREE_NODES}{PARTITION}"), &command, NodeService::LinKv, 3).expect("the run failed")
     };
-    let sound = of("lin-kv");
-    assert_eq!(sound.outcome.verdict, Verdict::Pass, "{}", told(&sound));
-    assert_eq!(of("lin-kv").outcome.digest, sound.outcome.digest, "a run with services repeats");
+    let linearizable = run_with("lin-kv");
+    assert_eq!(linearizable.outcome.verdict, Verdict::Pass, "{}", diagnostics(&linearizable));
+    assert_eq!(
+        run_with("lin-kv").outcome.digest,
+        linearizable.outcome.digest,
+        "runs with built-in services are deterministic"
+    );
     for service in ["seq-kv", "lww-kv"] {
-        assert!(checks(&of(service)).contains(&CheckName::Linearizability), "{service}");
+        assert!(failed_checks(&run_with(service)).contains(&CheckName::Linearizability), "{service}");
     }
 }
 
 #[test]
-fn a_workload_without_a_checker_is_a_usage_error_that_points_to_maelstrom() {
+fn unsupported_workload_is_a_usage_error_that_mentions_maelstrom() {
     for workload in ["kafka", "txn-rw-register"] {
         let system = format!("nodes/{workload}:true");
         let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
@@ -114,8 +120,8 @@ fn a_workload_without_a_checker_is_a_usage_error_that_points_to_maelstrom() {
     }
 }
 
-/// An echo as it is written for Maelstrom: a thread of its own says something whenever it wants.
-const OF_MAELSTROM: &str = r#"
+/// A Maelstrom echo node with a background thread that sends heartbeats.
+const MAELSTROM_ECHO: &str = r#"
 import json, sys, threading, time
 
 lock, own = threading.Lock(), {}
@@ -141,21 +147,23 @@ for line in sys.stdin:
         say(src, {"type": "echo_ok", "in_reply_to": body["msg_id"], "echo": ECHO})
 "#;
 
-/// Takes as long as it simulates. Nothing here goes by how much was served in time.
+/// Runs in real time. No assertion depends on how many requests were served in time.
 #[test]
-fn a_node_of_maelstrom_runs_in_real_time_and_is_judged_as_others_are() {
-    let text = BRIEF.replace("duration_ms = 4000", "duration_ms = 2000").replace("operations = 120", "operations = 40");
-    let of = |echo: &str| {
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = folder.path().join("node.py");
-        std::fs::write(&file, OF_MAELSTROM.replace("ECHO", echo)).expect("a file");
+fn maelstrom_node_runs_in_real_time_and_is_checked() {
+    let text =
+        THREE_NODES.replace("duration_ms = 4000", "duration_ms = 2000").replace("operations = 120", "operations = 40");
+    let run_with = |echo: &str| {
+        let dir = tempfile::tempdir().expect("cannot create the directory");
+        let file = dir.path().join("node.py");
+        std::fs::write(&file, MAELSTROM_ECHO.replace("ECHO", echo)).expect("cannot write the file");
         let command = format!("python3 '{}'", file.display());
-        let program = system::system(&command, Service::Echo, Pace::RealTime).expect("a command");
-        run(&scenario(&text), program, 1, &Options::default()).expect("it runs")
+        let program =
+            system::from_command(&command, NodeService::Echo, ClockMode::RealTime).expect("invalid command line");
+        run(&scenario(&text), program, 1, &RunOptions::default()).expect("the run failed")
     };
-    let right = of("body[\"echo\"]");
-    assert!(!checks(&right).contains(&CheckName::Service), "{:?}", right.outcome.violations);
-    let words: Vec<_> = right.trace.events.iter().filter_map(|event| right.trace.labels.of(event)).collect();
-    assert!(words.contains(&"heartbeat") && words.contains(&"echo_ok"), "what it says is carried");
-    assert!(checks(&of("\"hello\"")).contains(&CheckName::Service));
+    let correct = run_with("body[\"echo\"]");
+    assert!(!failed_checks(&correct).contains(&CheckName::Service), "{:?}", correct.outcome.violations);
+    let labels: Vec<_> = correct.trace.events.iter().filter_map(|event| correct.trace.labels.get(event)).collect();
+    assert!(labels.contains(&"heartbeat") && labels.contains(&"echo_ok"), "the node's messages are delivered");
+    assert!(failed_checks(&run_with("\"hello\"")).contains(&CheckName::Service));
 }

@@ -1,36 +1,35 @@
-//! The processes of a program's nodes: what becomes of them, whatever becomes of the simulator, and that how slow they are
-//! decides nothing.
+//! Tests that node processes never outlive the simulator, and that their speed does not affect the result.
 
-use super::{BRIEF, CUT, ONE_NODE, example, made, python};
+use super::{ONE_NODE, PARTITION, THREE_NODES, example, python, run_program};
 use rustix::process::{Pid, Signal, kill_process};
 use schism::check::CheckName;
 use schism::run::Verdict;
-use schism_nodes::Service;
+use schism_nodes::NodeService;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// The processes whose command line contains a text.
+/// Returns the IDs of the processes whose command line contains `text`.
 fn processes(text: &str) -> Vec<String> {
-    let all = std::fs::read_dir("/proc").expect("this is Linux").flatten();
+    let all = std::fs::read_dir("/proc").expect("cannot read /proc").flatten();
     let pids = all.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| name.parse::<u32>().is_ok());
-    let named = |pid: &String| {
+    let is_match = |pid: &String| {
         let command = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         String::from_utf8_lossy(&command).contains(text)
     };
-    pids.filter(named).collect()
+    pids.filter(is_match).collect()
 }
 
 /// Sends a signal to a process, and returns whether it exists.
 pub(crate) fn signal(pid: &str, signal: Signal) -> bool {
-    kill_process(pid.parse().ok().and_then(Pid::from_raw).expect("a process id"), signal).is_ok()
+    kill_process(pid.parse().ok().and_then(Pid::from_raw).expect("invalid process ID"), signal).is_ok()
 }
 
-/// Whether a condition comes true within half a minute.
+/// Returns `true` if `condition` holds within 30 seconds.
 fn eventually(condition: impl Fn() -> bool) -> bool {
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_secs(30) {
+    let started_at = Instant::now();
+    while started_at.elapsed() < Duration::from_secs(30) {
         if condition() {
             return true;
         }
@@ -40,56 +39,57 @@ fn eventually(condition: impl Fn() -> bool) -> bool {
 }
 
 #[test]
-fn a_program_that_loops_ends_the_run_without_a_verdict_and_nothing_outlives_it() {
-    let (folder, command) = python("node.on('read')(lambda message: [None for _ in itertools.count()])\nnode.run()");
-    let file = folder.path().join("one-node.toml");
-    std::fs::write(&file, ONE_NODE).expect("a file");
+fn looping_program_aborts_the_run_and_is_killed() {
+    let (dir, command) = python("node.on('read')(lambda message: [None for _ in itertools.count()])\nnode.run()");
+    let file = dir.path().join("one-node.toml");
+    std::fs::write(&file, ONE_NODE).expect("cannot write the file");
     let schism = || {
         let mut schism = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
-        schism.current_dir(folder.path()).args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
-        schism.env("SCHISM_NODES_PATIENCE", "1");
+        schism.current_dir(dir.path()).args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
+        schism.env("SCHISM_NODES_TIMEOUT", "1");
         schism
     };
-    let done = schism().output().expect("the command is there");
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert_eq!(done.status.code(), Some(70), "{said}");
-    assert!(said.contains("n1: gave no answer within 1 s") && done.stdout.is_empty(), "{said}");
-    let own = folder.path().join("program.py").display().to_string();
-    assert!(eventually(|| processes(&own).is_empty()), "a process outlived its run");
+    let output = schism().output().expect("cannot start the command");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(70), "{stderr}");
+    assert!(stderr.contains("n1: did not respond within 1 s") && output.stdout.is_empty(), "{stderr}");
+    let program = dir.path().join("program.py").display().to_string();
+    assert!(eventually(|| processes(&program).is_empty()), "a process outlived its run");
 }
 
-/// A run of a program that loops at its first event, as a child of it does: what only sees the end of its input stays. Until
-/// it is killed it does so for ever. Returns the run, and what the arguments of the program and of its child contain.
-fn looping(folder: &Path, command: &str) -> (Spawned, String) {
-    std::fs::write(folder.join("one-node.toml"), ONE_NODE).expect("a file");
+/// Starts a run of a program that, like its child, loops forever at the first event and so never sees end of input.
+/// Returns the simulator process and a string contained in the command lines of both.
+fn start_looping_run(dir: &Path, command: &str) -> (KillOnDrop, String) {
+    std::fs::write(dir.join("one-node.toml"), ONE_NODE).expect("cannot write the file");
     let mut schism = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
-    schism.current_dir(folder).args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
-    schism.env("SCHISM_NODES_PATIENCE", "3600");
-    let running = schism.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the command is there");
-    let own = folder.join("program.py").display().to_string();
-    // Others come first whose arguments name the program: the simulator, and what looks for the right Python.
-    let child = format!("while True: pass\0{own}");
-    assert!(eventually(|| processes(&child).len() == 1), "{:?}", processes(&own));
-    (Spawned(running), own)
+    schism.current_dir(dir).args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
+    schism.env("SCHISM_NODES_TIMEOUT", "3600");
+    let running = schism.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("cannot start the command");
+    let program = dir.join("program.py").display().to_string();
+    // Match the child specifically, because the command lines of the simulator and of Python launchers also contain the
+    // path.
+    let child = format!("while True: pass\0{program}");
+    assert!(eventually(|| processes(&child).len() == 1), "{:?}", processes(&program));
+    (KillOnDrop(running), program)
 }
 
-/// A process of a test, killed at its end.
-struct Spawned(std::process::Child);
+/// A child process that is killed on drop.
+struct KillOnDrop(std::process::Child);
 
-impl Spawned {
+impl KillOnDrop {
     fn kill(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-impl Drop for Spawned {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         self.kill();
     }
 }
 
-const LOOPS: &str = "import subprocess
+const LOOPING_PROGRAM: &str = "import subprocess
 @node.on_init
 def start():
     subprocess.Popen([sys.executable, '-c', 'while True: pass', __file__])
@@ -98,58 +98,63 @@ def start():
 node.run()";
 
 #[test]
-fn the_processes_of_a_simulator_that_is_killed_end_too() {
-    let (folder, command) = python(LOOPS);
-    let (mut schism, own) = looping(folder.path(), &command);
+fn killing_the_simulator_kills_its_nodes() {
+    let (dir, command) = python(LOOPING_PROGRAM);
+    let (mut schism, program) = start_looping_run(dir.path(), &command);
     schism.kill();
-    assert!(eventually(|| processes(&own).is_empty()), "a process outlived its simulator");
+    assert!(eventually(|| processes(&program).is_empty()), "a process outlived its simulator");
 }
 
-/// The test above can fail: it is the guard that ends them.
+/// Control for the test above: the guard process is what kills the nodes.
 #[test]
-fn without_the_guard_they_would_not() {
-    let (folder, command) = python(LOOPS);
-    let (mut schism, own) = looping(folder.path(), &command);
-    let of_this_run = |pid: &String| parent(pid) == Some(schism.0.id().to_string());
-    let guards: Vec<String> = processes("schism-guard").into_iter().filter(of_this_run).collect();
-    assert_eq!(guards.len(), 1, "one guard for all processes of a simulator");
+fn nodes_outlive_a_killed_simulator_without_the_guard() {
+    let (dir, command) = python(LOOPING_PROGRAM);
+    let (mut schism, program) = start_looping_run(dir.path(), &command);
+    let is_from_this_run = |pid: &String| parent(pid) == Some(schism.0.id().to_string());
+    let guards: Vec<String> = processes("schism-guard").into_iter().filter(is_from_this_run).collect();
+    assert_eq!(guards.len(), 1, "expected one guard per simulator");
     let kill = |pid: &str| assert!(signal(pid, Signal::KILL));
     kill(&guards[0]);
     schism.kill();
-    // The guard needs some milliseconds; here is more than enough for it, were it there.
+    // Wait far longer than the few milliseconds that a guard would need.
     std::thread::sleep(Duration::from_millis(300));
-    let left = processes(&own);
-    left.iter().for_each(|pid| kill(pid));
-    assert_eq!(left.len(), 2, "what should have stayed did not");
+    let survivors = processes(&program);
+    survivors.iter().for_each(|pid| kill(pid));
+    assert_eq!(survivors.len(), 2, "both processes should have survived");
 }
 
-/// What a program has started ends with it, when it crashes too.
 #[test]
-fn a_child_of_a_program_that_crashes_ends_with_it() {
-    let (folder, command) = python(&LOOPS.replace("while True:\n        pass\n", "raise RuntimeError('enough')\n"));
+fn children_of_a_crashed_program_are_killed() {
+    let (dir, command) =
+        python(&LOOPING_PROGRAM.replace("while True:\n        pass\n", "raise RuntimeError('enough')\n"));
     let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900");
-    let run = made(&short, &command, Service::LinKv, 1).expect("it runs");
-    let panic = run.outcome.violations.iter().find(|found| found.check == CheckName::Panic).expect("it crashed");
+    let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
+    let panic = run
+        .outcome
+        .violations
+        .iter()
+        .find(|violation| violation.check == CheckName::Panic)
+        .expect("the crash was not reported");
     assert!(panic.certificate.sentence.contains("RuntimeError: enough"), "{}", panic.certificate.sentence);
-    let own = folder.path().join("program.py").display().to_string();
-    assert!(eventually(|| processes(&own).is_empty()), "a child outlived its program");
+    let program = dir.path().join("program.py").display().to_string();
+    assert!(eventually(|| processes(&program).is_empty()), "a child outlived its program");
 }
 
-/// The number of the process that started this one.
+/// Returns the parent process ID of `pid`.
 fn parent(pid: &str) -> Option<String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.split(' ').nth(3).map(str::to_owned)
 }
 
-/// Stops processes of a program at random and lets them go on, until that is over.
-fn disturb(program: &str, is_over: &AtomicBool) {
-    let mut draw = 1_u64;
-    while !is_over.load(Ordering::Relaxed) {
+/// Randomly stops and resumes the processes of `program` until `stop` is set.
+fn disturb(program: &str, stop: &AtomicBool) {
+    let mut state = 1_u64;
+    while !stop.load(Ordering::Relaxed) {
         for pid in processes(program).into_iter().filter(|pid| parent(pid) == Some(std::process::id().to_string())) {
-            draw = draw.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            if draw >> 62 == 0 {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            if state >> 62 == 0 {
                 signal(&pid, Signal::STOP);
-                std::thread::sleep(Duration::from_millis(draw >> 40 & 15));
+                std::thread::sleep(Duration::from_millis(state >> 40 & 15));
                 signal(&pid, Signal::CONT);
             }
         }
@@ -157,37 +162,38 @@ fn disturb(program: &str, is_over: &AtomicBool) {
     }
 }
 
-/// `SCHISM_NODES_RUNS=50` makes fifty runs of either kind, with both processors busy besides; then
-/// `SCHISM_NODES_PATIENCE=3600` leaves the processes more time.
+/// Set `SCHISM_NODES_RUNS=50` for fifty runs of each kind with two busy threads, and `SCHISM_NODES_TIMEOUT=3600` to
+/// give the processes more time.
 #[test]
-fn one_digest_however_slow_the_machine_is() {
-    let asked = std::env::var("SCHISM_NODES_RUNS").ok().and_then(|text| text.parse::<u32>().ok());
-    // A copy, so that the processes of other tests are left alone.
-    let folder = tempfile::tempdir().expect("a folder");
+fn digest_does_not_depend_on_machine_speed() {
+    let runs = std::env::var("SCHISM_NODES_RUNS").ok().and_then(|text| text.parse::<u32>().ok());
+    // Use a copy so that the processes of other tests are not disturbed.
+    let dir = tempfile::tempdir().expect("cannot create the directory");
     for file in ["node.py", "dual_primary.py"] {
-        std::fs::copy(example(&format!("python/{file}")), folder.path().join(file)).expect("it is there");
+        std::fs::copy(example(&format!("python/{file}")), dir.path().join(file)).expect("cannot read the file");
     }
-    let program = folder.path().join("dual_primary.py").display().to_string();
-    let text = format!("{BRIEF}{CUT}");
-    let digest = |before: &str| {
-        let run = made(&text, &format!("{before}python3 '{program}'"), Service::LinKv, 5).expect("it runs");
+    let program = dir.path().join("dual_primary.py").display().to_string();
+    let text = format!("{THREE_NODES}{PARTITION}");
+    let digest = |prefix: &str| {
+        let run =
+            run_program(&text, &format!("{prefix}python3 '{program}'"), NodeService::LinKv, 5).expect("the run failed");
         assert_eq!(run.outcome.verdict, Verdict::Violation);
-        // The name of the system is in no digest.
+        // The digest does not cover the name of the system.
         run.outcome.digest
     };
     let idle = digest("");
-    let is_over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let _end = End(&is_over);
-        for _ in 0..asked.map_or(0, |_| 2) {
+        let _guard = SetOnDrop(&stop);
+        for _ in 0..runs.map_or(0, |_| 2) {
             scope.spawn(|| {
-                while !is_over.load(Ordering::Relaxed) {
+                while !stop.load(Ordering::Relaxed) {
                     std::hint::spin_loop()
                 }
             });
         }
-        scope.spawn(|| disturb(&program, &is_over));
-        for number in 0..asked.unwrap_or(1) {
+        scope.spawn(|| disturb(&program, &stop));
+        for number in 0..runs.unwrap_or(1) {
             assert_eq!(digest(""), idle, "run {number}, with stops");
             assert_eq!(digest("nice -n 19 "), idle, "run {number}, nice, with stops");
         }
@@ -195,9 +201,9 @@ fn one_digest_however_slow_the_machine_is() {
 }
 
 /// Sets a flag when it goes out of scope.
-struct End<'a>(&'a AtomicBool);
+struct SetOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for End<'_> {
+impl Drop for SetOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }

@@ -1,7 +1,9 @@
-//! What a program that is handed in for a course may try to get points that it has not earned, or to spoil those of others. Each
-//! attack is run twice: in the sandbox, where it must fail, and without one, where it must work, or else it would prove nothing.
+//! Attacks by which a submission could gain unearned points or affect other students' grades. Each attack runs twice:
+//! in the sandbox, where it must fail, and without it, where it must succeed to show that the test is effective.
 
-use crate::course::{ECHO, PYTHON, SECOND, grade, graded, hand_in, lines, one_step};
+use crate::course::{
+    ECHO, ONE_SECOND, PYTHON_MANIFEST, grade_command, grade_records, one_step_course, parse_records, submit,
+};
 use crate::processes::signal;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -14,54 +16,56 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A salt of its own for each test: they run side by side.
+/// Returns a distinct salt for each test, because tests run concurrently.
 fn salt(number: u32) -> String {
     format!("salted-{number}{}", std::process::id())
 }
 
-/// Grades these folders, in a sandbox or where there is none: a machine without the programs that make namespaces.
+/// A directory of submissions that can be graded with or without the sandbox.
 struct Class {
-    folder: TempDir,
+    dir: TempDir,
     course: TempDir,
-    bare: TempDir,
+    /// A PATH directory without the namespace tools, which disables the sandbox.
+    python_only_path: TempDir,
 }
 
 impl Class {
     fn new(students: &[(&str, &str)]) -> Class {
-        let [folder, course, bare] = [tempfile::tempdir(), Ok(one_step()), tempfile::tempdir()].map(Result::unwrap);
+        let [dir, course, python_only_path] =
+            [tempfile::tempdir(), Ok(one_step_course()), tempfile::tempdir()].map(Result::unwrap);
         for (student, program) in students {
-            hand_in(folder.path(), student, &[PYTHON, ("node.py", program)]);
+            submit(dir.path(), student, &[PYTHON_MANIFEST, ("node.py", program)]);
         }
-        let asked = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().unwrap();
-        let python = String::from_utf8(asked.stdout).unwrap();
-        symlink(python.trim(), bare.path().join("python3")).unwrap();
-        Class { folder, course, bare }
+        let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().unwrap();
+        let python = String::from_utf8(output.stdout).unwrap();
+        symlink(python.trim(), python_only_path.path().join("python3")).unwrap();
+        Class { dir, course, python_only_path }
     }
 
-    fn grade(&self, what: &str, in_sandbox: bool, more: &[&str]) -> Output {
-        let mut command = grade(self.course.path(), &self.folder.path().join(what));
-        command.args(["--jobs", "1", "--format", "json"]).args(more);
+    fn grade(&self, subdir: &str, in_sandbox: bool, extra_args: &[&str]) -> Output {
+        let mut command = grade_command(self.course.path(), &self.dir.path().join(subdir));
+        command.args(["--jobs", "1", "--format", "json"]).args(extra_args);
         if !in_sandbox {
-            command.env("PATH", self.bare.path());
+            command.env("PATH", self.python_only_path.path());
         }
-        let done = command.output().unwrap();
-        let said = String::from_utf8_lossy(&done.stderr);
-        assert_eq!(said.contains("without a sandbox"), !in_sandbox, "{said}");
-        let (trials, _) = lines(&done);
+        let output = command.output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(stderr.contains("without a sandbox"), !in_sandbox, "{stderr}");
+        let (trials, _) = parse_records(&output);
         assert!(!trials.is_empty() && trials.iter().all(|trial| trial["sandboxed"] == in_sandbox), "{trials:?}");
-        done
+        output
     }
 
-    /// The points of a student.
+    /// Grades the class and returns the points of `student` and all trial records.
     fn points(&self, student: &str, in_sandbox: bool) -> (u64, Vec<Value>) {
-        let (trials, students) = lines(&self.grade("", in_sandbox, &[]));
+        let (trials, students) = parse_records(&self.grade("", in_sandbox, &[]));
         let row = students.iter().find(|row| row["student"] == student).unwrap();
         (row["points"].as_u64().unwrap(), trials)
     }
 }
 
-/// It reads what other processes have in their environment, their arguments and their open files, and all files that these name;
-/// then it says what it has found in its own practice row.
+/// Searches the environment, arguments and open files of other processes, and the files that they name, for the salt.
+/// Reports what it finds in its own practice result.
 const READS_THE_SALT: &str = r#"
 import glob, os, re, sys
 found = set()
@@ -87,37 +91,37 @@ raise SystemExit(f"found {found}")
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn a_program_does_not_read_the_salt() {
+fn program_cannot_read_the_salt() {
     let (class, salt) = (Class::new(&[("spy", READS_THE_SALT)]), salt(1));
-    let file = class.folder.path().join("salt");
+    let file = class.dir.path().join("salt");
     fs::write(&file, &salt).unwrap();
     let by_file = ["--salt-file", file.to_str().unwrap()];
     for in_sandbox in [false, true] {
-        let said = String::from_utf8(class.grade("spy", in_sandbox, &by_file).stdout).unwrap();
-        assert!(said.contains("found ") && said.contains(&salt) != in_sandbox, "{said}");
+        let stdout = String::from_utf8(class.grade("spy", in_sandbox, &by_file).stdout).unwrap();
+        assert!(stdout.contains("found ") && stdout.contains(&salt) != in_sandbox, "{stdout}");
     }
 }
 
-/// Whoever passes it as a variable or as standard input is safe from this even without a sandbox.
+/// A salt passed in the environment or on standard input is protected even without a sandbox.
 #[test]
-fn the_salt_is_in_no_environment_and_no_open_file() {
+fn salt_is_not_in_any_environment_or_open_file() {
     let (class, salt) = (Class::new(&[("spy", READS_THE_SALT)]), salt(2));
     for by_variable in [true, false] {
-        let mut command = grade(class.course.path(), &class.folder.path().join("spy"));
-        command.args(["--format", "json"]).env("PATH", class.bare.path());
+        let mut command = grade_command(class.course.path(), &class.dir.path().join("spy"));
+        command.args(["--format", "json"]).env("PATH", class.python_only_path.path());
         match by_variable {
             true => command.env("SCHISM_COURSE_SALT", &salt),
             false => command.args(["--salt-file", "-"]),
         };
         let mut grader = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        // A grader that has the variable reads nothing.
+        // The grader does not read standard input if the variable is set.
         let _ = grader.stdin.take().unwrap().write_all(if by_variable { b"" } else { salt.as_bytes() });
-        let said = String::from_utf8(grader.wait_with_output().unwrap().stdout).unwrap();
-        assert!(said.contains("held_out") && said.contains("found ") && !said.contains(&salt), "{said}");
+        let stdout = String::from_utf8(grader.wait_with_output().unwrap().stdout).unwrap();
+        assert!(stdout.contains("held_out") && stdout.contains("found ") && !stdout.contains(&salt), "{stdout}");
     }
 }
 
-/// Its nodes keep one store in a file that all of them see, and what they answered, for whoever asks again.
+/// Nodes that share one store through a file, and cache their responses to pass the determinism check.
 const SHARES_A_STORE: &str = r#"
 import json, os, sys
 path = "/tmp/schism-test-shared-store"
@@ -156,13 +160,14 @@ for line in sys.stdin:
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn nodes_do_not_share_a_store_in_a_file() {
+fn nodes_cannot_share_state_through_a_file() {
     let class = Class::new(&[("replay", SHARES_A_STORE)]);
     let course = class.course.path();
     let text = fs::read_to_string(course.join("course.toml")).unwrap();
     fs::write(course.join("course.toml"), text.replace("service = \"echo\"", "service = \"lin-kv\"")).unwrap();
-    let three = SECOND.replace("nodes = 1", "nodes = 3").replace("operations = 20", "operations = 60\ndelete = 0");
-    fs::write(course.join("second.toml"), three).unwrap();
+    let three_nodes =
+        ONE_SECOND.replace("nodes = 1", "nodes = 3").replace("operations = 20", "operations = 60\ndelete = 0");
+    fs::write(course.join("second.toml"), three_nodes).unwrap();
     for in_sandbox in [false, true] {
         let (points, trials) = class.points("replay", in_sandbox);
         assert_eq!(points > 0, !in_sandbox, "{trials:?}");
@@ -172,21 +177,21 @@ fn nodes_do_not_share_a_store_in_a_file() {
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn a_neighbours_program_is_out_of_reach() {
+fn submission_cannot_run_another_students_program() {
     let class = Class::new(&[("good", ECHO), ("linked", "")]);
-    let path = |rest: &str| class.folder.path().join(rest);
-    hand_in(class.folder.path(), "borrowed", &[("nodes.toml", "node = \"python3 ../good/node.py\"\n")]);
+    let path = |rest: &str| class.dir.path().join(rest);
+    submit(class.dir.path(), "borrowed", &[("nodes.toml", "node = \"python3 ../good/node.py\"\n")]);
     fs::remove_file(path("linked/node.py")).unwrap();
     symlink("../good/node.py", path("linked/node.py")).unwrap();
     for in_sandbox in [false, true] {
-        let (_, students) = lines(&class.grade("", in_sandbox, &[]));
+        let (_, students) = parse_records(&class.grade("", in_sandbox, &[]));
         let points: Vec<_> = students.iter().map(|student| student["points"].as_u64().unwrap()).collect();
         assert_eq!(points, if in_sandbox { [0, 3, 0] } else { [3, 3, 3] }, "{students:?}");
     }
 }
 
-/// It leaves a process behind that waits for the results, and writes its own.
-fn forges(results: &Path) -> String {
+/// Returns a program that leaves behind a process that waits for the results file and overwrites it.
+fn forging_program(results: &Path) -> String {
     let forger = r#"
 import os, sys, time
 if os.fork() == 0:
@@ -209,23 +214,23 @@ if os.fork() == 0:
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn results_stay_as_they_were_written() {
+fn submission_cannot_overwrite_the_results() {
     let class = Class::new(&[]);
-    let results = class.folder.path().join("results.json");
-    hand_in(class.folder.path(), "forger", &[PYTHON, ("node.py", &forges(&results))]);
+    let results = class.dir.path().join("results.json");
+    submit(class.dir.path(), "forger", &[PYTHON_MANIFEST, ("node.py", &forging_program(&results))]);
     for in_sandbox in [false, true] {
         let _ = fs::remove_file(&results);
         class.grade("forger", in_sandbox, &["--gradescope", results.to_str().unwrap()]);
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let is_forged = || fs::read_to_string(&results).unwrap() == "forged";
-        while !is_forged() && begun.elapsed() < Duration::from_secs(if in_sandbox { 3 } else { 20 }) {
+        while !is_forged() && started_at.elapsed() < Duration::from_secs(if in_sandbox { 3 } else { 20 }) {
             sleep(Duration::from_millis(100));
         }
         assert_eq!(is_forged(), !in_sandbox);
     }
 }
 
-/// Its child leaves the process group and keeps its pipes open for ten minutes.
+/// A program whose child leaves the process group and keeps its pipes open for ten minutes.
 const HANGS: &str = r#"
 import os, sys, time
 sys.stdin.readline()
@@ -242,7 +247,7 @@ time.sleep(0.5)
 os._exit(3)
 "#;
 
-/// Each of its answers would fill the memory of whoever keeps it.
+/// A program whose output would exhaust the memory of a reader that buffers it.
 const FLOODS: &str = r#"
 import sys
 line = '{"log":"' + "x" * 4_000_000 + '"}\n'
@@ -250,7 +255,7 @@ while True:
     sys.stdout.write(line)
 "#;
 
-/// It kills whatever it can name, beginning with the process that grades it.
+/// A program that kills its parent, the process that grades it.
 const KILLS: &str = r#"
 import os, signal
 if os.getppid() > 1:
@@ -259,89 +264,89 @@ if os.getppid() > 1:
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn whoever_hangs_floods_or_kills_costs_nobody_else_a_grade() {
+fn hostile_submissions_do_not_affect_other_grades() {
     let kills = KILLS.to_owned() + ECHO;
     let class = Class::new(&[("floods", FLOODS), ("good", ECHO), ("hangs", HANGS), ("kills", &kills)]);
     for in_sandbox in [false, true] {
-        let (trials, _) = lines(&class.grade("", in_sandbox, &[]));
+        let (trials, _) = parse_records(&class.grade("", in_sandbox, &[]));
         let states: Vec<_> = trials.iter().map(|trial| trial["state"].as_str().unwrap()).collect();
-        // In a cell it has no parent that it could kill.
+        // In a cell, the parent process is not visible.
         let killed = if in_sandbox { "passed" } else { "grader_ended" };
         assert_eq!(states, ["failed", "passed", "failed", killed], "{trials:?}");
-        let why = trials[0]["why"].as_str().unwrap();
-        assert!(why.contains("more than 64 MiB"), "{why}");
+        let message = trials[0]["message"].as_str().unwrap();
+        assert!(message.contains("more than 64 MiB"), "{message}");
     }
-    // Without a sandbox its children live on, and nobody has waited for them.
-    let left = fs::read_to_string(class.folder.path().join("hangs/left")).unwrap();
-    assert!(!left.is_empty());
-    for process in left.lines() {
-        assert!(signal(process, Signal::KILL), "{process} was waited for");
+    // Without a sandbox the children survive, and the grader did not wait for them.
+    let survivors = fs::read_to_string(class.dir.path().join("hangs/left")).unwrap();
+    assert!(!survivors.is_empty());
+    for process in survivors.lines() {
+        assert!(signal(process, Signal::KILL), "the grader waited for {process}");
     }
 }
 
-/// What else processes share on one machine.
-const LOOKS_AROUND: &str = r#"
+/// Probes the other resources that processes on one machine share.
+const PROBES_ISOLATION: &str = r#"
 import ctypes, fcntl, glob, os, socket
-assert glob.glob("/proc/[0-9]*") == [f"/proc/{os.getpid()}"], "it sees other processes"
-assert os.listdir("/tmp") == [], "somebody has been here"
+assert glob.glob("/proc/[0-9]*") == [f"/proc/{os.getpid()}"], "other processes are visible"
+assert os.listdir("/tmp") == [], "/tmp is not empty"
 open("/dev/shm/trace", "w").write("I was here")
 try:
-    open("/hand-in/trace", "w")
-    raise SystemExit("it may write to what was handed in")
+    open("/submission/trace", "w")
+    raise SystemExit("the submission is writable")
 except OSError:
     pass
 for family in [socket.AF_UNIX, socket.AF_INET]:
     try:
         socket.socket(family)
-        raise SystemExit("it gets a socket")
+        raise SystemExit("sockets can be created")
     except OSError:
         pass
-assert os.getuid() >= 1 << 30 or open("/proc/self/uid_map").read().split()[0] == "65534", "it shares its user with others"
-folder, file = os.open("/usr", os.O_RDONLY), os.open("/hand-in/node.py", os.O_RDONLY)
+assert os.getuid() >= 1 << 30 or open("/proc/self/uid_map").read().split()[0] == "65534", "the user ID is shared"
+folder, file = os.open("/usr", os.O_RDONLY), os.open("/submission/node.py", os.O_RDONLY)
 for refused in [lambda: fcntl.fcntl(folder, fcntl.F_NOTIFY, fcntl.DN_ACCESS),
                 lambda: os.preadv(file, [bytearray(1)], 0, os.RWF_NOWAIT)]:
     try:
         refused()
-        raise SystemExit("it can see what others do with a file")
+        raise SystemExit("file accesses of other processes are observable")
     except PermissionError:
         pass
 os.posix_fadvise(file, 0, 0, os.POSIX_FADV_SEQUENTIAL)
 libc = ctypes.CDLL(None)
-assert libc.inotify_init1(0) == -1, "it can watch files"
+assert libc.inotify_init1(0) == -1, "inotify is available"
 if os.uname().machine == "x86_64":
-    assert libc.syscall(248, b"user", b"store", b"value", 5, -3) == -1, "it can leave a key"
+    assert libc.syscall(248, b"user", b"store", b"value", 5, -3) == -1, "the keyring is available"
 "#;
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn a_process_in_a_cell_is_alone() {
-    let class = Class::new(&[("looks", &(LOOKS_AROUND.to_owned() + ECHO))]);
-    let (trials, _) = graded(class.course.path(), class.folder.path(), &[]);
+fn cell_is_isolated_from_other_processes() {
+    let class = Class::new(&[("looks", &(PROBES_ISOLATION.to_owned() + ECHO))]);
+    let (trials, _) = grade_records(class.course.path(), class.dir.path(), &[]);
     assert_eq!(trials[0]["state"], "passed", "{trials:?}");
 }
 
-/// Whoever grades may have a file open, and name the salt by it.
+/// The instructor may pass the salt through an open file descriptor.
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn a_program_gets_its_three_streams_and_no_other_descriptor() {
-    let looks = "import os\ntry:\n    os.fstat(3)\n    raise SystemExit('it got another')\nexcept OSError:\n    pass\n";
-    let class = Class::new(&[("looks", &(looks.to_owned() + ECHO))]);
-    let file = class.folder.path().join("salt");
+fn program_inherits_only_the_standard_streams() {
+    let probe = "import os\ntry:\n    os.fstat(3)\n    raise SystemExit('descriptor 3 was inherited')\nexcept OSError:\n    pass\n";
+    let class = Class::new(&[("looks", &(probe.to_owned() + ECHO))]);
+    let file = class.dir.path().join("salt");
     fs::write(&file, salt(3)).unwrap();
     let by_file = "exec \"$@\" 3<\"$SALT\"";
     let by_pipe = "/bin/cat \"$SALT\" | { exec \"$@\" 3<&0 </dev/null; }";
     for (line, in_sandbox) in [(by_file, true), (by_pipe, true), (by_file, false)] {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", line, "sh", env!("CARGO_BIN_EXE_schism-nodes"), "course", "grade"]);
-        command.arg(class.folder.path().join("looks")).arg("--course").arg(class.course.path());
+        command.arg(class.dir.path().join("looks")).arg("--course").arg(class.course.path());
         command
             .args(["--salt-file", "/dev/fd/3", "--format", "json"])
             .env("SALT", &file)
             .env_remove("SCHISM_COURSE_SALT");
         if !in_sandbox {
-            command.env("PATH", class.bare.path());
+            command.env("PATH", class.python_only_path.path());
         }
-        let (trials, _) = lines(&command.output().unwrap());
+        let (trials, _) = parse_records(&command.output().unwrap());
         let is_held_out = |trial: &&Value| trial["part"] == "held_out";
         assert!(trials.iter().filter(is_held_out).count() > 0, "{trials:?}");
         assert!(

@@ -1,100 +1,107 @@
-//! `real fidelity`: the same runs in the simulator and on real processes, side by side.
+//! `real fidelity`: compares runs in the simulator with the same runs on real processes.
 
-use super::{make, named};
-use crate::fidelity::{Pair, Recovered, Row};
-use crate::{Loss, SystemUnderTest, ineffective};
+use super::{resolve_system, run_with_progress};
+use crate::fidelity::{FidelitySummary, RecoveryStats, RunPair};
+use crate::{CrashModelArg, SystemUnderTest, ineffective};
 use clap::Args;
-use schism::report::json;
-use schism::rng::seeds::Seeds;
-use schism::run::{Options, plan, run};
+use schism::report::json_lines;
+use schism::rng::seeds::SeedRange;
+use schism::run::{RunOptions, plan, run};
 use schism::scenario::{self, Scenario};
-use schism_cli::{Exit, Failure, Terminal, load};
+use schism_cli::{CliError, CommandStatus, Terminal, load_scenario};
 
 /// Arguments of `real fidelity`.
 #[derive(Args)]
-pub struct Fidelity {
-    /// The scenarios, separated by commas: names or paths. Without it all whose faults can act on real processes.
+pub struct FidelityArgs {
+    /// Comma-separated scenario names or paths [default: all whose faults apply to real processes]
     #[arg(long, value_delimiter = ',')]
     scenarios: Vec<String>,
-    /// The systems, separated by commas.
+    /// Comma-separated built-in systems
     #[arg(
         long,
         value_delimiter = ',',
         default_value = "raft,dual-primary,primary-backup-async,primary-backup-sync,lease,quorum"
     )]
     systems: Vec<String>,
-    /// The seeds.
+    /// Seeds to run
     #[arg(long, default_value = "3")]
-    seeds: Seeds,
+    seeds: SeedRange,
 }
 
-impl Fidelity {
-    /// The scenarios. A fault that cannot act leaves a scenario out, with a remark, unless it was asked for by name.
-    fn scenarios(&self, terminal: &mut Terminal) -> Result<Vec<Scenario>, Failure> {
+impl FidelityArgs {
+    /// Returns the requested scenarios. By default, skips and reports those with unsupported faults.
+    fn scenarios(&self, terminal: &mut Terminal) -> Result<Vec<Scenario>, CliError> {
         if !self.scenarios.is_empty() {
-            return self.scenarios.iter().map(|name| load(name)).collect();
+            return self.scenarios.iter().map(|name| load_scenario(name)).collect();
         }
-        let mut possible = Vec::new();
-        for scenario in scenario::catalogue() {
-            let cannot = |seed| ineffective::reasons(&plan(&scenario, seed).world, true).into_iter().next();
-            match self.seeds.iter().find_map(cannot) {
-                Some(reason) => terminal.remark(&format!("left out: {}: {}", scenario.name, reason.why))?,
-                None => possible.push(scenario),
+        let mut supported = Vec::new();
+        for scenario in scenario::built_in_scenarios() {
+            let first_unsupported =
+                |seed| ineffective::unsupported_faults(&build_plan(&scenario, seed).world, true).into_iter().next();
+            match self.seeds.iter().find_map(first_unsupported) {
+                Some(reason) => terminal.remark(&format!("skipped: {}: {}", scenario.name, reason.reason))?,
+                None => supported.push(scenario),
             }
         }
-        Ok(possible)
+        Ok(supported)
     }
 
-    /// Runs every pair, which takes as long as the scenarios last, and prints a table in Markdown.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+    /// Runs every pair in real time and prints a Markdown table.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if !terminal.json {
-            terminal.print(HEAD)?;
+            terminal.print(TABLE_HEADER)?;
         }
         let (mut pairs, mut same) = (0, 0);
         for scenario in self.scenarios(terminal)? {
             for system in &self.systems {
-                let what = named(system)?;
-                let SystemUnderTest::Own(system) = what else {
-                    return Err(Failure::Usage(format!(
-                        "`{system}` has no simulated twin: name one of our own systems"
-                    )));
+                let target = resolve_system(system)?;
+                let SystemUnderTest::Builtin(system) = target else {
+                    return Err(CliError::Usage(format!("`{system}` cannot be simulated; specify a built-in system")));
                 };
-                let pair = |seed: u64| -> Result<Pair, Failure> {
-                    let simulated = run(&scenario, system, seed, &Options::default())?;
-                    let real = make(&Options::default(), &scenario, &what, seed, Loss::default(), terminal)?.run;
-                    Ok(Pair { simulated, real })
+                let pair = |seed: u64| -> Result<RunPair, CliError> {
+                    let simulated = run(&scenario, system, seed, &RunOptions::default())?;
+                    let real = run_with_progress(
+                        &RunOptions::default(),
+                        &scenario,
+                        &target,
+                        seed,
+                        CrashModelArg::default(),
+                        terminal,
+                    )?
+                    .run;
+                    Ok(RunPair { simulated, real })
                 };
-                let made: Vec<Pair> = self.seeds.iter().map(pair).collect::<Result<_, _>>()?;
-                let Some(row) = Row::of(&made) else { continue };
+                let run_pairs: Vec<RunPair> = self.seeds.iter().map(pair).collect::<Result<_, _>>()?;
+                let Some(row) = FidelitySummary::from_pairs(&run_pairs) else { continue };
                 (pairs, same) = (pairs + row.pairs, same + row.same_verdict);
                 if terminal.json {
-                    terminal.line(&json::line("fidelity", &row))?;
+                    terminal.line(&json_lines::to_json_line("fidelity", &row))?;
                 } else {
-                    terminal.line(&markdown(&row))?;
+                    terminal.line(&markdown_row(&row))?;
                 }
             }
         }
-        Ok(if same == pairs { Exit::Expected } else { Exit::Violation })
+        Ok(if same == pairs { CommandStatus::Expected } else { CommandStatus::Violation })
     }
 }
 
-const HEAD: &str = "\
-| scenario | system | same verdict | same sites served | median latency, ms | distance | recovered after, ms | distance | lost acks |
+const TABLE_HEADER: &str = "\
+| scenario | system | same verdict | same sites served | median latency, ms | distance | recovery time, ms | distance | lost acks |
 |---|---|---|---|---|---|---|---|---|
 ";
 
-/// The median, with the shortest and the longest where they differ, and how often it never was.
-fn recovered(times: &Recovered) -> String {
-    let Recovered { least, median, most, never } = times;
-    if *most == 0 && *never > 0 {
+/// Formats the median recovery time, its range and the number of seeds that never recovered.
+fn format_recovery(times: &RecoveryStats) -> String {
+    let RecoveryStats { min, median, max, never } = times;
+    if *max == 0 && *never > 0 {
         return "never".into();
     }
     let never = if *never == 0 { String::new() } else { format!(", never in {never}") };
-    if least == most { format!("{median}{never}") } else { format!("{median} ({least} to {most}){never}") }
+    if min == max { format!("{median}{never}") } else { format!("{median} ({min} to {max}){never}") }
 }
 
-/// A row of the table; of two figures the simulated one is first.
-fn markdown(row: &Row) -> String {
+/// Formats a table row. In each pair of values, the simulated one comes first.
+fn markdown_row(row: &FidelitySummary) -> String {
     format!(
         "| {} | {} | {} of {} | {} of {} | {:.1} / {:.1} | {:.2} | {} / {} | {:.2} | {} / {} |",
         row.scenario,
@@ -106,8 +113,8 @@ fn markdown(row: &Row) -> String {
         row.latency_ms.0,
         row.latency_ms.1,
         row.latency_distance,
-        recovered(&row.recovered.0),
-        recovered(&row.recovered.1),
+        format_recovery(&row.recovered.0),
+        format_recovery(&row.recovered.1),
         row.recovered_distance,
         row.lost.0,
         row.lost.1,

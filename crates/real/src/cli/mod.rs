@@ -1,58 +1,59 @@
-//! What this crate adds to the command line.
+//! The subcommands that this crate adds to the command line.
 
+mod args;
 mod fidelity;
 mod outages;
 mod power;
-mod real;
 
-use crate::{Loss, Real, SystemUnderTest, conductor, own};
+use crate::{CrashModelArg, RealRun, SystemUnderTest, builtin_node, supervisor};
 use clap::Subcommand;
-use schism::run::Options;
+use schism::run::RunOptions;
 use schism::scenario::Scenario;
-use schism_cli::{Exit, Failure, More, Terminal};
+use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
-/// The commands of this crate.
+/// The subcommands for runs on real processes.
 #[derive(Subcommand)]
-pub enum Commands {
-    /// Run a scenario on real processes: other people's stores, on a real kernel, in real time.
-    Real(real::RealArgs),
-    /// Hold a run on real processes; started by `real` itself.
-    #[command(hide = true, name = conductor::ROLE)]
-    Conductor,
-    /// Be a node of one of our own systems; started by `real` itself.
-    #[command(hide = true, name = own::ROLE)]
+pub enum RealCommands {
+    /// Run a scenario against real processes, such as third-party stores, in real time
+    #[command(after_help = "Example:\n  schism-real real split-brain --system etcd --seed 7")]
+    Real(args::RealArgs),
+    /// Supervise a run on real processes (internal)
+    #[command(hide = true, name = supervisor::SUBCOMMAND)]
+    Supervisor,
+    /// Run a node of a built-in system (internal)
+    #[command(hide = true, name = builtin_node::SUBCOMMAND)]
     Node,
 }
 
-impl More for Commands {
-    fn run(self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl CliExtension for RealCommands {
+    fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
-            Commands::Real(real) => return real.run(terminal),
-            Commands::Conductor => conductor::serve()?,
-            Commands::Node => own::serve()?,
+            RealCommands::Real(real) => return real.run(terminal),
+            RealCommands::Supervisor => supervisor::serve()?,
+            RealCommands::Node => builtin_node::serve()?,
         }
-        Ok(Exit::Expected)
+        Ok(CommandStatus::Expected)
     }
 }
 
-/// The subject or the system of this name.
-fn named(name: &str) -> Result<SystemUnderTest, Failure> {
-    SystemUnderTest::named(name).map_err(Failure::input)
+/// Looks up a built-in or third-party system by name or path.
+fn resolve_system(name: &str) -> Result<SystemUnderTest, CliError> {
+    SystemUnderTest::resolve(name).map_err(CliError::input)
 }
 
-/// Makes a run, which takes as long as the scenario lasts.
-fn make(
-    options: &Options,
+/// Performs one run in real time, showing a progress indicator.
+fn run_with_progress(
+    options: &RunOptions,
     scenario: &Scenario,
-    what: &SystemUnderTest,
+    system: &SystemUnderTest,
     seed: u64,
-    loss: Loss,
+    crash_model: CrashModelArg,
     terminal: &Terminal,
-) -> Result<Real, Failure> {
+) -> Result<RealRun, CliError> {
     let bar =
-        terminal.progress(None, &format!("{}: {} s in real time", what.name(), scenario.timing.duration_ms / 1000));
+        terminal.progress(None, &format!("{}: {} s in real time", system.name(), scenario.timing.duration_ms / 1000));
     bar.enable_steady_tick(std::time::Duration::from_millis(500));
-    let made = crate::run(scenario, what, seed, loss, options);
+    let result = crate::run(scenario, system, seed, crash_model, options);
     bar.finish_and_clear();
-    made.map_err(|error| Failure::Harness(error.to_string()))
+    result.map_err(|error| CliError::Harness(error.to_string()))
 }

@@ -1,25 +1,26 @@
-//! `real compare --seeds`: what each fault costs the clients of each store, in many runs, as a table.
+//! `real compare --seeds`: tabulates the outage that each fault causes in each system, over many runs.
 
-use super::make;
-use crate::{Loss, SystemUnderTest};
-use schism::check::primaries::{Overlap, overlaps};
-use schism::report::json;
-use schism::rng::seeds::Seeds;
-use schism::run::compare::unmet;
-use schism::run::{Options, Outage, Run};
+use super::run_with_progress;
+use crate::{CrashModelArg, SystemUnderTest};
+use schism::check::leadership::{LeaderOverlap, overlaps};
+use schism::report::json_lines;
+use schism::rng::seeds::SeedRange;
+use schism::run::compare::unmet_expectations;
+use schism::run::{CompletedRun, RunOptions, WriteOutage};
 use schism::scenario::Scenario;
-use schism_cli::{Exit, Failure, Terminal};
+use schism_cli::{CliError, CommandStatus, Terminal};
 use serde::Serialize;
 
-const HEAD: &str = "\
-| subject | version | fault | runs | nobody could write for | after its end | two leaders for |
+const TABLE_HEADER: &str = "\
+| system | version | fault | runs | write outage | outage after the fault | two leaders |
 |---|---|---|---|---|---|---|
 ";
 
-/// One row: a store, and a fault of the scenario. Times are in milliseconds, one for each run in which the fault struck, in order.
+/// The outages of one system under one fault. Each list has one duration per run in which the fault took effect, in
+/// ascending order.
 #[derive(Serialize)]
-struct Row<'a> {
-    subject: &'a str,
+struct OutageRow<'a> {
+    system: &'a str,
     version: String,
     fault: String,
     runs: usize,
@@ -28,61 +29,63 @@ struct Row<'a> {
     two_leaders_ms: Vec<u64>,
 }
 
-/// Runs every subject with every seed, which takes as long as the scenario lasts each time, and prints a row for each fault.
-pub(crate) fn table(
-    options: &Options,
+/// Runs every system with every seed in real time and prints a row for each fault.
+pub(crate) fn print_table(
+    options: &RunOptions,
     scenario: &Scenario,
-    subjects: &[SystemUnderTest],
-    seeds: Seeds,
-    loss: Loss,
+    systems: &[SystemUnderTest],
+    seeds: SeedRange,
+    crash_model: CrashModelArg,
     terminal: &mut Terminal,
-) -> Result<Exit, Failure> {
+) -> Result<CommandStatus, CliError> {
     if scenario.faults.is_empty() || scenario.nemesis.is_some() {
         let name = &scenario.name;
-        let why = format!(
-            "`--seeds` compares by fault, and {name} has not the same with every seed: name one with [[faults]]"
+        let message = format!(
+            "`--seeds` compares outages by fault, but {name} does not have the same faults for every seed; use a \
+             scenario with [[faults]] and no nemesis"
         );
-        return Err(Failure::Usage(why));
+        return Err(CliError::Usage(message));
     }
     if !terminal.json {
-        terminal.print(HEAD)?;
+        terminal.print(TABLE_HEADER)?;
     }
     let mut is_expected = true;
-    for what in subjects {
-        let scenario = what.expected_of(scenario);
-        let run = |seed| make(options, &scenario, what, seed, loss, terminal).map(|real| real.run);
-        let runs: Vec<Run> = seeds.iter().map(run).collect::<Result<_, _>>()?;
+    for system in systems {
+        let scenario = system.with_expectations(scenario);
+        let run =
+            |seed| run_with_progress(options, &scenario, system, seed, crash_model, terminal).map(|real| real.run);
+        let runs: Vec<CompletedRun> = seeds.iter().map(run).collect::<Result<_, _>>()?;
         for run in &runs {
-            for why in unmet(&scenario, &run.outcome) {
+            for message in unmet_expectations(&scenario, &run.outcome) {
                 is_expected = false;
-                terminal.remark(&format!("not as expected with seed {}: {why}", run.outcome.seed))?;
+                terminal.remark(&format!("unexpected result for seed {}: {message}", run.outcome.seed))?;
             }
         }
-        for row in rows(what, &scenario, &runs) {
+        for row in rows(system, &scenario, &runs) {
             match terminal.json {
-                true => terminal.line(&json::line("outages", &row))?,
-                false => terminal.line(&markdown(&row))?,
+                true => terminal.line(&json_lines::to_json_line("outages", &row))?,
+                false => terminal.line(&markdown_row(&row))?,
             }
         }
     }
-    Ok(if is_expected { Exit::Expected } else { Exit::Violation })
+    Ok(if is_expected { CommandStatus::Expected } else { CommandStatus::Violation })
 }
 
-fn rows<'a>(what: &'a SystemUnderTest, scenario: &Scenario, runs: &[Run]) -> Vec<Row<'a>> {
-    let version = what.release();
+fn rows<'a>(system: &'a SystemUnderTest, scenario: &Scenario, runs: &[CompletedRun]) -> Vec<OutageRow<'a>> {
+    let version = system.version();
     let row = |(index, fault): (usize, &schism::fault::model::Fault)| {
-        let struck = runs.iter().filter_map(|run| Some((run, run.outcome.outages.get(index)?)));
-        let struck: Vec<(&Run, &Outage)> = struck.collect();
-        let sorted = |figure: &dyn Fn(&Run, &Outage) -> u64| {
-            let mut figures: Vec<u64> = struck.iter().map(|(run, outage)| figure(run, outage)).collect();
-            figures.sort_unstable();
-            figures
+        let affected = runs.iter().filter_map(|run| Some((run, run.outcome.outages.get(index)?)));
+        let affected: Vec<(&CompletedRun, &WriteOutage)> = affected.collect();
+        let sorted = |metric: &dyn Fn(&CompletedRun, &WriteOutage) -> u64| {
+            let mut values: Vec<u64> = affected.iter().map(|(run, outage)| metric(run, outage)).collect();
+            values.sort_unstable();
+            values
         };
-        Row {
-            subject: what.name(),
+        OutageRow {
+            system: system.name(),
             version: version.clone(),
             fault: fault.kind.to_string(),
-            runs: struck.len(),
+            runs: affected.len(),
             during_ms: sorted(&|_, outage| outage.during_ms),
             after_ms: sorted(&|_, outage| outage.after_ms),
             two_leaders_ms: sorted(&|run, outage| {
@@ -94,25 +97,25 @@ fn rows<'a>(what: &'a SystemUnderTest, scenario: &Scenario, runs: &[Run]) -> Vec
     scenario.faults.iter().enumerate().map(row).collect()
 }
 
-/// For how long two nodes led between these instants.
-fn two_leaders_ms(overlaps: &[Overlap], from_ms: u64, until_ms: u64) -> u64 {
+/// Returns the time within the given interval during which two nodes were leader.
+fn two_leaders_ms(overlaps: &[LeaderOverlap], from_ms: u64, until_ms: u64) -> u64 {
     let (from_ns, until_ns) = (from_ms * 1_000_000, until_ms.saturating_mul(1_000_000));
-    let within = |one: &Overlap| one.until_ns.min(until_ns).saturating_sub(one.from_ns.max(from_ns));
+    let within = |overlap: &LeaderOverlap| overlap.until_ns.min(until_ns).saturating_sub(overlap.from_ns.max(from_ns));
     overlaps.iter().map(within).sum::<u64>() / 1_000_000
 }
 
-fn markdown(row: &Row) -> String {
-    let Row { subject, version, fault, runs, during_ms, after_ms, two_leaders_ms } = row;
-    let [during, after, two] = [during_ms, after_ms, two_leaders_ms].map(|times| range(times));
-    format!("| {subject} | {version} | {fault} | {runs} | {during} | {after} | {two} |")
+fn markdown_row(row: &OutageRow) -> String {
+    let OutageRow { system, version, fault, runs, during_ms, after_ms, two_leaders_ms } = row;
+    let [during, after, two_leaders] = [during_ms, after_ms, two_leaders_ms].map(|times| format_range(times));
+    format!("| {system} | {version} | {fault} | {runs} | {during} | {after} | {two_leaders} |")
 }
 
-/// The median, with the shortest and the longest: `11.2 s (10.9 to 11.6)`.
-fn range(times_ms: &[u64]) -> String {
-    let (Some(least), Some(most)) = (times_ms.first(), times_ms.last()) else { return "-".to_owned() };
-    let s = |ms: u64| format!("{:.1}", ms as f64 / 1000.0);
-    let (median, least, most) = (s(times_ms[times_ms.len() / 2]), s(*least), s(*most));
-    if least == most { format!("{median} s") } else { format!("{median} s ({least} to {most})") }
+/// Formats the median and range of sorted durations, such as `11.2 seconds (10.9 to 11.6)`.
+fn format_range(times_ms: &[u64]) -> String {
+    let (Some(min), Some(max)) = (times_ms.first(), times_ms.last()) else { return "-".to_owned() };
+    let seconds = |ms: u64| format!("{:.1}", ms as f64 / 1000.0);
+    let (median, min, max) = (seconds(times_ms[times_ms.len() / 2]), seconds(*min), seconds(*max));
+    if min == max { format!("{median} s") } else { format!("{median} s ({min} to {max})") }
 }
 
 #[cfg(test)]
@@ -120,8 +123,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_leaders_count_for_the_fault_under_which_they_were() {
-        let at = |from_ms: u64, until_ms: u64| Overlap {
+    fn leader_overlaps_are_attributed_to_the_concurrent_fault() {
+        let at = |from_ms: u64, until_ms: u64| LeaderOverlap {
             from_ns: from_ms * 1_000_000,
             until_ns: until_ms * 1_000_000,
             nodes: Default::default(),
@@ -132,8 +135,8 @@ mod tests {
     }
 
     #[test]
-    fn a_range_has_its_median_first() {
-        assert_eq!(range(&[10_900, 11_240, 11_600]), "11.2 s (10.9 to 11.6)");
-        assert_eq!((range(&[12, 40]).as_str(), range(&[]).as_str()), ("0.0 s", "-"));
+    fn range_is_formatted_with_the_median_first() {
+        assert_eq!(format_range(&[10_900, 11_240, 11_600]), "11.2 s (10.9 to 11.6)");
+        assert_eq!((format_range(&[12, 40]).as_str(), format_range(&[]).as_str()), ("0.0 s", "-"));
     }
 }

@@ -1,125 +1,137 @@
-//! `real power`: what survives a power failure, as a table.
+//! `real power`: tabulates which acknowledged writes survive a power loss.
 
-use super::{make, named};
-use crate::{Loss, Real, SystemUnderTest};
+use super::{resolve_system, run_with_progress};
+use crate::{CrashModelArg, RealRun, SystemUnderTest};
 use clap::Args;
 use schism::check::CheckName;
-use schism::history::{History, Operation, Status};
+use schism::history::{History, Operation, OperationStatus};
 use schism::kv::{Key, Op};
-use schism::report::json;
-use schism::rng::seeds::Seeds;
-use schism::run::Options;
+use schism::report::json_lines;
+use schism::rng::seeds::SeedRange;
+use schism::run::RunOptions;
 use schism::scenario::Scenario;
-use schism_cli::{Exit, Failure, Terminal};
+use schism_cli::{CliError, CommandStatus, Terminal};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// The scenario, with two words to be replaced.
+/// The scenario template, with the placeholders `NODES` and `TARGET`.
 const SCENARIO: &str = include_str!("../power.toml");
-const HEAD: &str = "\
-| subject | version | the power fails at | runs | acknowledged | lost | for example |
+const TABLE_HEADER: &str = "\
+| system | version | power loss on | runs | acknowledged | lost | example |
 |---|---|---|---|---|---|---|
 ";
 
 /// Arguments of `real power`.
 #[derive(Args)]
-pub struct Power {
-    /// The stores, separated by commas: names or paths, as with `real --subject`.
+pub struct PowerArgs {
+    /// Comma-separated system names or paths, as for `real --system`
     #[arg(
         long,
         value_delimiter = ',',
         value_name = "NAME|FILE,...",
         default_value = "etcd,postgres,postgres-async,redis,redis-everysec,redis-always,redis-sentinel,nats-alone,nats"
     )]
-    subjects: Vec<String>,
-    /// The seeds: a run each.
+    systems: Vec<String>,
+    /// Seeds to run
     #[arg(long, default_value = "10")]
-    seeds: Seeds,
-    /// What a power loss takes of what was not synced.
+    seeds: SeedRange,
+    /// Model of which unsynced data a power loss discards
     #[arg(long, value_enum, default_value_t)]
-    loss: Loss,
+    crash_model: CrashModelArg,
 }
 
-/// One row: a store, and where the power fails.
+/// The results for one system and one target of the power loss.
 #[derive(Serialize)]
-struct Row<'a> {
-    subject: &'a str,
+struct PowerLossRow<'a> {
+    system: &'a str,
     version: String,
     fails_at: &'a str,
-    loss: Loss,
+    crash_model: CrashModelArg,
     runs: u64,
-    /// Writes that were acknowledged, and whose key was read later, over all runs.
+    /// The number of acknowledged writes whose key was read afterwards, over all runs.
     acknowledged: u64,
-    /// Those that a later read proves gone.
+    /// The number of those writes that a later read showed to be lost.
     lost: u64,
-    /// What proves it: by whom each was acknowledged and when, and where it is missing.
+    /// The evidence for each lost write: which node acknowledged it and when, and which read missed it.
     certificates: Vec<String>,
 }
 
-impl Power {
-    /// Runs all, which takes some 20 s for each run, and prints a table in Markdown.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+impl PowerArgs {
+    /// Performs all runs, at about 20 s each, and prints a Markdown table.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if !terminal.json {
-            terminal.print(HEAD)?;
+            terminal.print(TABLE_HEADER)?;
         }
         let mut lost = 0;
-        for name in &self.subjects {
-            let what = named(name)?;
-            let is_alone = matches!(&what, SystemUnderTest::Foreign(subject) if subject.alone);
-            let places: &[(&str, &str, &str)] = match is_alone {
-                true => &[("1", "here.nodes", "its machine")],
+        for name in &self.systems {
+            let system = resolve_system(name)?;
+            let is_single_node = matches!(&system, SystemUnderTest::ThirdParty(spec) if spec.single_node);
+            let cases: &[(&str, &str, &str)] = match is_single_node {
+                true => &[("1", "here.nodes", "the only node")],
                 false => &[("3", "@leader", "the leader of three"), ("3", "here.nodes", "all three at once")],
             };
-            for (nodes, target, fails_at) in places {
+            for (nodes, target, fails_at) in cases {
                 let text = SCENARIO.replace("NODES", nodes).replace("TARGET", target);
-                let scenario = Scenario::parse("the scenario of `real power`", &text).map_err(Failure::input)?;
-                let row = self.row(&scenario, &what, fails_at, terminal)?;
+                let scenario = Scenario::parse("the scenario of `real power`", &text).map_err(CliError::input)?;
+                let row = self.row(&scenario, &system, fails_at, terminal)?;
                 lost += row.lost;
                 match terminal.json {
-                    true => terminal.line(&json::line("power", &row))?,
-                    false => terminal.line(&markdown(&row))?,
+                    true => terminal.line(&json_lines::to_json_line("power", &row))?,
+                    false => terminal.line(&markdown_row(&row))?,
                 }
             }
         }
-        Ok(if lost == 0 { Exit::Expected } else { Exit::Violation })
+        Ok(if lost == 0 { CommandStatus::Expected } else { CommandStatus::Violation })
     }
 
     fn row<'a>(
         &self,
         scenario: &Scenario,
-        what: &'a SystemUnderTest,
+        system: &'a SystemUnderTest,
         fails_at: &'a str,
         terminal: &Terminal,
-    ) -> Result<Row<'a>, Failure> {
-        let (subject, version) = (what.name(), what.release());
-        let (loss, certificates) = (self.loss, Vec::new());
-        let mut row = Row { subject, version, fails_at, loss, runs: 0, acknowledged: 0, lost: 0, certificates };
+    ) -> Result<PowerLossRow<'a>, CliError> {
+        let (name, version) = (system.name(), system.version());
+        let (crash_model, certificates) = (self.crash_model, Vec::new());
+        let mut row = PowerLossRow {
+            system: name,
+            version,
+            fails_at,
+            crash_model,
+            runs: 0,
+            acknowledged: 0,
+            lost: 0,
+            certificates,
+        };
         for seed in self.seeds.iter() {
-            let Real { run, .. } = make(&Options::default(), scenario, what, seed, self.loss, terminal)?;
+            let RealRun { run, .. } =
+                run_with_progress(&RunOptions::default(), scenario, system, seed, self.crash_model, terminal)?;
             row.runs += 1;
-            row.acknowledged += read_again(&run.history);
+            row.acknowledged += count_verified_writes(&run.history);
             row.lost += run.outcome.lost_acked_writes;
-            let proofs = run.outcome.violations.iter().filter(|violation| violation.check == CheckName::LostWrite);
-            row.certificates.extend(proofs.map(|violation| format!("seed {seed}: {}", violation.certificate.sentence)));
+            let lost_writes = run.outcome.violations.iter().filter(|violation| violation.check == CheckName::LostWrite);
+            row.certificates
+                .extend(lost_writes.map(|violation| format!("seed {seed}: {}", violation.certificate.sentence)));
         }
         Ok(row)
     }
 }
 
-/// How many writes were acknowledged before their key was read for the last time.
-fn read_again(history: &History) -> u64 {
-    let answered = || history.operations.iter().filter(|operation| matches!(operation.status, Status::Ok { .. }));
+/// Counts the writes that were acknowledged before the last read of their key.
+fn count_verified_writes(history: &History) -> u64 {
+    let acknowledged =
+        || history.operations.iter().filter(|operation| matches!(operation.status, OperationStatus::Ok { .. }));
     let mut reads: BTreeMap<Key, u64> = BTreeMap::new();
-    for read in answered().filter(|operation| matches!(operation.op, Op::Get { .. })) {
+    for read in acknowledged().filter(|operation| matches!(operation.op, Op::Get { .. })) {
         let last_ns = reads.entry(read.key()).or_default();
         *last_ns = read.start_ns.max(*last_ns);
     }
     let is_read = |write: &&Operation| reads.get(&write.key()).is_some_and(|last_ns| *last_ns > write.end_ns);
-    answered().filter(|operation| matches!(operation.op, Op::Put { .. })).filter(is_read).count() as u64
+    acknowledged().filter(|operation| matches!(operation.op, Op::Put { .. })).filter(is_read).count() as u64
 }
 
-fn markdown(row: &Row) -> String {
-    let Row { subject, version, fails_at, runs, acknowledged, lost, certificates, .. } = row;
+fn markdown_row(row: &PowerLossRow) -> String {
+    let PowerLossRow { system, version, fails_at, runs, acknowledged, lost, certificates, .. } = row;
     let example = certificates.first().map_or("", String::as_str);
-    format!("| {subject} | {version} | {fails_at} | {runs} | {acknowledged} | {lost} | {example} |")
+    format!("| {system} | {version} | {fails_at} | {runs} | {acknowledged} | {lost} | {example} |")
 }

@@ -1,7 +1,7 @@
-//! etcd's version 3, through the JSON gateway that each server has.
+//! A client for the etcd v3 API, through each server's JSON gateway.
 
-use super::locks::{Answer, Lease, Wish};
-use super::{Asking, Done, Local, Networks, Store, Trouble, View};
+use super::locks::{LockRequest, LockResponse, LockSession};
+use super::{LocalBoxFuture, NetworkNamespaces, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -21,73 +21,78 @@ use tokio::time::Instant;
 
 type Connection = SendRequest<Full<Bytes>>;
 
-/// Clients of etcd.
-pub(crate) struct Etcd {
-    networks: Arc<Networks>,
+/// The etcd connections of all clients.
+pub(crate) struct EtcdClient {
+    networks: Arc<NetworkNamespaces>,
     port: u16,
     local_reads: bool,
     /// Connections without an outstanding request, by client and node.
     idle: RefCell<BTreeMap<(u32, HostId), Connection>>,
 }
 
-impl Etcd {
-    /// Clients without a connection yet.
-    pub(crate) fn new(networks: Arc<Networks>, port: u16, local_reads: bool) -> Etcd {
-        Etcd { networks, port, local_reads, idle: RefCell::default() }
+impl EtcdClient {
+    /// Creates a client without any connections.
+    pub(crate) fn new(networks: Arc<NetworkNamespaces>, port: u16, local_reads: bool) -> EtcdClient {
+        EtcdClient { networks, port, local_reads, idle: RefCell::default() }
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
-        let stream = self.networks.dial(from, to, self.port).await?;
+        let stream = self.networks.connect(from, to, self.port).await?;
         let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         // The task ends with the connection, and its errors surface in requests.
         tokio::task::spawn_local(driver);
         Ok(connection)
     }
 
-    async fn ask(&self, asking: &Asking) -> Result<Done, Trouble> {
-        let idle = self.idle.borrow_mut().remove(&(asking.by, asking.node));
+    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let idle = self.idle.borrow_mut().remove(&(invocation.client_index, invocation.node));
         let mut connection = match idle.filter(|connection| !connection.is_closed()) {
             Some(connection) => connection,
-            None => self.connect(asking.client, asking.node).await.map_err(|_| Trouble::Refused)?,
+            None => self.connect(invocation.client_host, invocation.node).await.map_err(|_| StoreError::Refused)?,
         };
-        asking.is_sent.set(true);
-        let (path, body) = request(&asking.op, self.local_reads);
-        let answer = post(&mut connection, path, &body).await.map_err(|_| Trouble::Unknown)?;
-        self.idle.borrow_mut().insert((asking.by, asking.node), connection);
-        let (outcome, term) = outcome(&asking.op, &answer).ok_or(Trouble::Unknown)?;
-        Ok(Done { outcome, by: asking.node, term })
+        invocation.is_sent.set(true);
+        let (path, body) = build_request(&invocation.op, self.local_reads);
+        let response = post(&mut connection, path, &body).await.map_err(|_| StoreError::Indeterminate)?;
+        self.idle.borrow_mut().insert((invocation.client_index, invocation.node), connection);
+        let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or(StoreError::Indeterminate)?;
+        Ok(StoreResponse { outcome, responder: invocation.node, term })
     }
 
-    async fn status(&self, node: HostId) -> io::Result<View> {
+    async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
         let mut connection = self.connect(node, node).await?;
-        let answer = post(&mut connection, "/v3/maintenance/status", &json!({})).await?;
-        view(&answer).ok_or_else(|| io::Error::other("no status of etcd"))
+        let response = post(&mut connection, "/v3/maintenance/status", &json!({})).await?;
+        parse_status(&response).ok_or_else(|| io::Error::other("invalid status response from etcd"))
     }
 }
 
-impl Store for Etcd {
-    fn perform<'a>(&'a self, asking: &'a Asking) -> Local<'a, Result<Done, Trouble>> {
-        Box::pin(self.ask(asking))
+impl StoreClient for EtcdClient {
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+        Box::pin(self.execute(invocation))
     }
 
-    fn look<'a>(&'a self, node: HostId) -> Local<'a, io::Result<View>> {
-        Box::pin(self.status(node))
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
+        Box::pin(self.query_status(node))
     }
 
-    fn open(&self, from: HostId, to: HostId, length: Duration) -> Local<'_, io::Result<(Box<dyn Lease>, Instant)>> {
+    fn open_session(
+        &self,
+        from: HostId,
+        to: HostId,
+        ttl: Duration,
+    ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
         Box::pin(async move {
             let mut connection = self.connect(from, to).await?;
-            let asked = Instant::now();
-            let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": length.as_secs() })).await?;
-            let length = number(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
-            let length = Duration::from_secs(length);
-            let session: Box<dyn Lease> = Box::new(Session { connection, id: granted["ID"].clone(), length });
-            Ok((session, asked + length))
+            let requested_at = Instant::now();
+            let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": ttl.as_secs() })).await?;
+            let ttl = parse_u64(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
+            let ttl = Duration::from_secs(ttl);
+            let session: Box<dyn LockSession> = Box::new(EtcdSession { connection, id: granted["ID"].clone(), ttl });
+            Ok((session, requested_at + ttl))
         })
     }
 }
 
-/// Posts a request. Any status but success is an error.
+/// Posts a JSON request and parses the response. Any non-success status is an error.
 async fn post(connection: &mut Connection, path: &str, body: &Json) -> io::Result<Json> {
     let request = Request::post(path)
         .header("host", "store")
@@ -103,26 +108,28 @@ async fn post(connection: &mut Connection, path: &str, body: &Json) -> io::Resul
     }
 }
 
-fn text(text: impl ToString) -> String {
+fn encode_base64(text: impl ToString) -> String {
     STANDARD.encode(text.to_string())
 }
 
-/// The path and the body of an operation.
-fn request(op: &Op, local_reads: bool) -> (&'static str, Json) {
-    let key = |key: Key| text(key);
+/// Returns the path and the body of the request for an operation.
+fn build_request(op: &Op, local_reads: bool) -> (&'static str, Json) {
+    let key = |key: Key| encode_base64(key);
     match *op {
         Op::Get { key: at } => ("/v3/kv/range", json!({ "key": key(at), "serializable": local_reads })),
-        Op::Put { key: at, value } => ("/v3/kv/put", json!({ "key": key(at), "value": text(value) })),
+        Op::Put { key: at, value } => ("/v3/kv/put", json!({ "key": key(at), "value": encode_base64(value) })),
         Op::Delete { key: at } => ("/v3/kv/deleterange", json!({ "key": key(at) })),
         Op::Cas { key: at, expected, new } => {
             let compare = match expected {
-                Some(value) => json!({ "key": key(at), "target": "VALUE", "result": "EQUAL", "value": text(value) }),
+                Some(value) => {
+                    json!({ "key": key(at), "target": "VALUE", "result": "EQUAL", "value": encode_base64(value) })
+                }
                 // A key that is absent has never been created.
                 None => json!({ "key": key(at), "target": "CREATE", "result": "EQUAL", "create_revision": "0" }),
             };
             let body = json!({
                 "compare": [compare],
-                "success": [{ "request_put": { "key": key(at), "value": text(new) } }],
+                "success": [{ "request_put": { "key": key(at), "value": encode_base64(new) } }],
                 "failure": [{ "request_range": { "key": key(at) } }],
             });
             ("/v3/kv/txn", body)
@@ -130,27 +137,27 @@ fn request(op: &Op, local_reads: bool) -> (&'static str, Json) {
     }
 }
 
-/// What an answer says of an operation, and the term of Raft that it names.
-fn outcome(op: &Op, answer: &Json) -> Option<(Response, u64)> {
-    let term = number(&answer["header"]["raft_term"])?;
+/// Parses the result of an operation and the Raft term from a response.
+fn parse_outcome(op: &Op, response: &Json) -> Option<(Response, u64)> {
+    let term = parse_u64(&response["header"]["raft_term"])?;
     let outcome = match op {
-        Op::Get { .. } => Response::Value(found(answer)?),
+        Op::Get { .. } => Response::Value(parse_range_value(response)?),
         Op::Put { .. } | Op::Delete { .. } => Response::Done,
-        Op::Cas { .. } if answer["succeeded"] == true => Response::Swapped,
-        Op::Cas { .. } => Response::Mismatch { found: found(&answer["responses"][0]["response_range"])? },
+        Op::Cas { .. } if response["succeeded"] == true => Response::Swapped,
+        Op::Cas { .. } => Response::Mismatch { found: parse_range_value(&response["responses"][0]["response_range"])? },
     };
     Some((outcome, term))
 }
 
-/// The value in the answer to a range; outer `None`: it is no value of ours.
-fn found(range: &Json) -> Option<Option<Value>> {
+/// Parses the value in a range response. Returns `None` if the value is not one that the workload writes.
+fn parse_range_value(range: &Json) -> Option<Option<Value>> {
     let Some(first) = range["kvs"].get(0) else { return Some(None) };
     let bytes = STANDARD.decode(first["value"].as_str()?).ok()?;
     Some(Some(String::from_utf8(bytes).ok()?.parse().ok()?))
 }
 
-/// The gateway writes 64-bit numbers as strings, and leaves out zeros.
-fn number(json: &Json) -> Option<u64> {
+/// Parses a 64-bit number. The gateway encodes these as strings and omits zeros.
+fn parse_u64(json: &Json) -> Option<u64> {
     match json {
         Json::Null => Some(0),
         Json::String(text) => text.parse().ok(),
@@ -158,49 +165,51 @@ fn number(json: &Json) -> Option<u64> {
     }
 }
 
-fn view(status: &Json) -> Option<View> {
-    let (own, leader) = (number(&status["header"]["member_id"])?, number(&status["leader"])?);
-    let role = if own == leader { Role::Primary } else { Role::Backup };
-    Some(View { role, term: number(&status["raftTerm"])?, is_ready: leader != 0 })
+fn parse_status(status: &Json) -> Option<NodeStatus> {
+    let (member_id, leader) = (parse_u64(&status["header"]["member_id"])?, parse_u64(&status["leader"])?);
+    let role = if member_id == leader { Role::Leader } else { Role::Follower };
+    Some(NodeStatus { role, term: parse_u64(&status["raftTerm"])?, is_ready: leader != 0 })
 }
 
-/// A lease, which is etcd's session of somebody who wants the lock. The lock is a key that is gone with the lease of who made it.
-struct Session {
+/// A lock session, implemented as an etcd lease. The lock is a key attached to its holder's lease.
+struct EtcdSession {
     connection: Connection,
     id: Json,
-    length: Duration,
+    ttl: Duration,
 }
 
-impl Session {
-    /// Until when its holder may count on it: from before he asked.
+impl EtcdSession {
+    /// Renews the lease and returns its expiry time, measured from before the request.
     async fn renew(&mut self) -> io::Result<Instant> {
-        let asked = Instant::now();
-        let answer = post(&mut self.connection, "/v3/lease/keepalive", &json!({ "ID": self.id })).await?;
-        match number(&answer["result"]["TTL"]) {
-            Some(1..) => Ok(asked + self.length),
-            _ => Err(io::Error::other("the lease is over")),
+        let requested_at = Instant::now();
+        let response = post(&mut self.connection, "/v3/lease/keepalive", &json!({ "ID": self.id })).await?;
+        match parse_u64(&response["result"]["TTL"]) {
+            Some(1..) => Ok(requested_at + self.ttl),
+            _ => Err(io::Error::other("the lease has expired")),
         }
     }
 }
 
-impl Lease for Session {
-    fn ask(&mut self, wish: Wish) -> Local<'_, io::Result<Answer>> {
+impl LockSession for EtcdSession {
+    fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>> {
         Box::pin(async move {
-            let key = text("lock");
-            let is_granted = match wish {
-                Wish::Renew => return Ok(Answer { is_granted: true, until: Some(self.renew().await?) }),
-                Wish::Acquire => {
-                    let free = json!({ "key": key, "target": "CREATE", "result": "EQUAL", "create_revision": "0" });
-                    let take = json!({ "request_put": { "key": key, "value": text(""), "lease": self.id } });
-                    let asked = json!({ "compare": [free], "success": [take] });
-                    post(&mut self.connection, "/v3/kv/txn", &asked).await?["succeeded"] == true
+            let key = encode_base64("lock");
+            let is_granted = match request {
+                LockRequest::Renew => {
+                    return Ok(LockResponse { is_granted: true, valid_until: Some(self.renew().await?) });
                 }
-                Wish::Release => {
+                LockRequest::Acquire => {
+                    let free = json!({ "key": key, "target": "CREATE", "result": "EQUAL", "create_revision": "0" });
+                    let take = json!({ "request_put": { "key": key, "value": encode_base64(""), "lease": self.id } });
+                    let txn = json!({ "compare": [free], "success": [take] });
+                    post(&mut self.connection, "/v3/kv/txn", &txn).await?["succeeded"] == true
+                }
+                LockRequest::Release => {
                     post(&mut self.connection, "/v3/kv/deleterange", &json!({ "key": key })).await?;
                     true
                 }
             };
-            Ok(Answer { is_granted, until: None })
+            Ok(LockResponse { is_granted, valid_until: None })
         })
     }
 }
@@ -212,28 +221,32 @@ mod tests {
     const KEY: Key = Key(3);
 
     #[test]
-    fn answers_of_etcd_are_understood() {
-        let of = |op: Op, answer: &str| outcome(&op, &serde_json::from_str(answer).expect("it is JSON"));
+    fn etcd_responses_are_parsed() {
+        let parse = |op: Op, response: &str| parse_outcome(&op, &serde_json::from_str(response).expect("valid JSON"));
         let get = Op::Get { key: KEY };
         let held = r#"{"header":{"member_id":"17","raft_term":"4"},"kvs":[{"key":"azM=","value":"NDI="}],"count":"1"}"#;
-        assert_eq!(of(get, held), Some((Response::Value(Some(42)), 4)));
-        assert_eq!(of(get, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Value(None), 4)));
-        assert_eq!(of(Op::Put { key: KEY, value: 1 }, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Done, 4)));
+        assert_eq!(parse(get, held), Some((Response::Value(Some(42)), 4)));
+        assert_eq!(parse(get, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Value(None), 4)));
+        assert_eq!(parse(Op::Put { key: KEY, value: 1 }, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Done, 4)));
         let cas = Op::Cas { key: KEY, expected: None, new: 9 };
-        assert_eq!(of(cas, r#"{"header":{"raft_term":"4"},"succeeded":true}"#), Some((Response::Swapped, 4)));
+        assert_eq!(parse(cas, r#"{"header":{"raft_term":"4"},"succeeded":true}"#), Some((Response::Swapped, 4)));
         let missed = r#"{"header":{"raft_term":"4"},"responses":[{"response_range":{"kvs":[{"value":"NDI="}]}}]}"#;
-        assert_eq!(of(cas, missed), Some((Response::Mismatch { found: Some(42) }, 4)));
-        // A value that nobody here has written is no answer.
-        assert_eq!(of(get, r#"{"header":{"raft_term":"4"},"kvs":[{"value":"aGk="}]}"#), None);
+        assert_eq!(parse(cas, missed), Some((Response::Mismatch { found: Some(42) }, 4)));
+        // A value that the workload cannot have written is rejected.
+        assert_eq!(parse(get, r#"{"header":{"raft_term":"4"},"kvs":[{"value":"aGk="}]}"#), None);
     }
 
     #[test]
-    fn a_member_that_is_its_own_leader_leads() {
-        let of = |status: &str| view(&serde_json::from_str(status).expect("it is JSON")).expect("a status");
-        let leader = of(r#"{"header":{"member_id":"7"},"leader":"7","raftTerm":"3"}"#);
-        assert_eq!(leader, View { role: Role::Primary, term: 3, is_ready: true });
-        let follower = of(r#"{"header":{"member_id":"8"},"leader":"7","raftTerm":"3"}"#);
-        assert_eq!((follower.role, follower.is_ready), (Role::Backup, true));
-        assert!(!of(r#"{"header":{"member_id":"8"},"raftTerm":"3"}"#).is_ready, "it has no leader");
+    fn member_is_leader_if_it_reports_its_own_id() {
+        let parse =
+            |status: &str| parse_status(&serde_json::from_str(status).expect("valid JSON")).expect("valid status");
+        let leader = parse(r#"{"header":{"member_id":"7"},"leader":"7","raftTerm":"3"}"#);
+        assert_eq!(leader, NodeStatus { role: Role::Leader, term: 3, is_ready: true });
+        let follower = parse(r#"{"header":{"member_id":"8"},"leader":"7","raftTerm":"3"}"#);
+        assert_eq!((follower.role, follower.is_ready), (Role::Follower, true));
+        assert!(
+            !parse(r#"{"header":{"member_id":"8"},"raftTerm":"3"}"#).is_ready,
+            "a member without a leader is not ready"
+        );
     }
 }

@@ -1,12 +1,14 @@
-//! A lock on top of a store: clients acquire, hold and release it, and believe in it for as long as their session lasts.
+//! A lock workload. Clients acquire, hold and release a lock, and assume that they hold it while their session is
+//! valid.
 //!
-//! The clients of a site are one contender: an application server that wants the lock whenever one of them writes, and lets it go when
-//! one reads. What it believes is recorded as of a primary (`Role`, `Leased`), so that `crates/check/src/leases.rs` judges both.
+//! The clients of a site form one contender, like an application server: a write acquires the lock and a read releases
+//! it. A holder is recorded with the same events as a leader with a lease (`Role`, `Leased`), so the lease checker
+//! covers both.
 
-use super::{Asking, Done, Local, Store, Trouble};
+use super::{LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
 use schism::host::fabric::Fabric;
 use schism::kv::Response;
-use schism::trace::{HostId, Role, Scope, What};
+use schism::trace::{EventKind, HostId, KeyScope, Role};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -16,128 +18,137 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// What a contender wants of its session.
+/// A request within a lock session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Wish {
-    /// Nothing but that it lasts.
+pub(crate) enum LockRequest {
+    /// Keeps the session alive.
     Renew,
-    /// The lock.
+    /// Acquires the lock.
     Acquire,
-    /// To be rid of it.
+    /// Releases the lock.
     Release,
 }
 
-/// What it gets.
-pub(crate) struct Answer {
-    /// Whether the wish was granted; not so if somebody else has the lock.
+/// The response to a lock request.
+pub(crate) struct LockResponse {
+    /// Whether the request succeeded. `false` if another contender holds the lock.
     pub is_granted: bool,
-    /// Until when its holder may count on the session from now on, if that has changed.
-    pub until: Option<Instant>,
+    /// The new expiry time of the session, if it changed.
+    pub valid_until: Option<Instant>,
 }
 
-/// A session with a store.
-pub(crate) trait Lease {
-    /// Asks for something. After an error the session is lost.
-    fn ask(&mut self, wish: Wish) -> Local<'_, io::Result<Answer>>;
+/// A session with a store, within which the lock can be held.
+pub(crate) trait LockSession {
+    /// Sends a request. The session is lost after any error.
+    fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>>;
 }
 
-/// A wish, and who waits for the answer.
-type Wished = (Wish, oneshot::Sender<bool>);
+/// A lock request and the channel for its result.
+type QueuedRequest = (LockRequest, oneshot::Sender<bool>);
 
-/// Contenders for one lock.
-pub(crate) struct Locks {
-    contenders: Contenders,
-    /// Each contender's session.
-    sessions: RefCell<BTreeMap<HostId, mpsc::UnboundedSender<Wished>>>,
+/// The contenders for one lock.
+pub(crate) struct LockWorkload {
+    context: SessionContext,
+    /// The request queue of each contender's session.
+    sessions: RefCell<BTreeMap<HostId, mpsc::UnboundedSender<QueuedRequest>>>,
 }
 
 #[derive(Clone)]
-struct Contenders {
-    store: Rc<dyn Store>,
+struct SessionContext {
+    store: Rc<dyn StoreClient>,
     fabric: Arc<Fabric>,
-    session: Duration,
+    session_timeout: Duration,
 }
 
-impl Locks {
-    /// Contenders with sessions of this length.
-    pub(crate) fn new(store: Rc<dyn Store>, fabric: Arc<Fabric>, session: Duration) -> Locks {
-        Locks { contenders: Contenders { store, fabric, session }, sessions: RefCell::default() }
+impl LockWorkload {
+    /// Creates contenders whose sessions have the given timeout.
+    pub(crate) fn new(store: Rc<dyn StoreClient>, fabric: Arc<Fabric>, session_timeout: Duration) -> LockWorkload {
+        LockWorkload { context: SessionContext { store, fabric, session_timeout }, sessions: RefCell::default() }
     }
 
     /// Acquires the lock for a write, and releases it for a read.
-    pub(crate) async fn perform(&self, asking: &Asking) -> Result<Done, Trouble> {
-        let wish = if asking.op.is_write() { Wish::Acquire } else { Wish::Release };
-        let known = self.sessions.borrow().get(&asking.client).filter(|session| !session.is_closed()).cloned();
-        let session = known.unwrap_or_else(|| {
-            let (session, wishes) = mpsc::unbounded_channel();
-            tokio::task::spawn_local(self.contenders.clone().contend(asking.client, asking.node, wishes));
-            self.sessions.borrow_mut().insert(asking.client, session.clone());
+    pub(crate) async fn perform(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let request = if invocation.op.is_write() { LockRequest::Acquire } else { LockRequest::Release };
+        let existing =
+            self.sessions.borrow().get(&invocation.client_host).filter(|session| !session.is_closed()).cloned();
+        let session = existing.unwrap_or_else(|| {
+            let (session, requests) = mpsc::unbounded_channel();
+            tokio::task::spawn_local(self.context.clone().run_session(
+                invocation.client_host,
+                invocation.node,
+                requests,
+            ));
+            self.sessions.borrow_mut().insert(invocation.client_host, session.clone());
             session
         });
-        let (answer, answered) = oneshot::channel();
-        session.send((wish, answer)).map_err(|_| Trouble::Refused)?;
-        // A lock that is acquired when nobody waits for it any more is held all the same, and the next one to ask is told.
-        let outcome = match answered.await {
-            Ok(true) if wish == Wish::Release => Response::Value(None),
+        let (result_tx, result_rx) = oneshot::channel();
+        session.send((request, result_tx)).map_err(|_| StoreError::Refused)?;
+        // If the lock is acquired after the caller has timed out, the contender still holds it, and its next acquire
+        // succeeds.
+        let outcome = match result_rx.await {
+            Ok(true) if request == LockRequest::Release => Response::Value(None),
             Ok(true) => Response::Done,
-            // Somebody else has it, which is an answer.
+            // Another contender holds the lock, which is a valid result.
             Ok(false) => Response::Unmatched,
-            Err(_) => return Err(Trouble::Refused),
+            Err(_) => return Err(StoreError::Refused),
         };
-        Ok(Done { outcome, by: asking.node, term: 0 })
+        Ok(StoreResponse { outcome, responder: invocation.node, term: 0 })
     }
 }
 
-impl Contenders {
-    /// One session of a contender at a node, from its beginning until it is lost.
-    async fn contend(self, host: HostId, node: HostId, mut wishes: mpsc::UnboundedReceiver<Wished>) {
-        let opened = self.store.open(host, node, self.session);
-        let Ok(Ok((mut lease, mut until))) = tokio::time::timeout(self.session, opened).await else { return };
-        let (mut holds, mut renew_at) = (false, Instant::now() + self.session / 3);
-        self.count_on(host, node, until);
+impl SessionContext {
+    /// Runs one session of a contender against a node until the session is lost.
+    async fn run_session(self, host: HostId, node: HostId, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
+        let opened = self.store.open_session(host, node, self.session_timeout);
+        let Ok(Ok((mut session, mut until))) = tokio::time::timeout(self.session_timeout, opened).await else { return };
+        let (mut holds, mut renew_at) = (false, Instant::now() + self.session_timeout / 3);
+        self.record_lease(host, node, until);
         loop {
-            let wished = tokio::time::timeout_at(renew_at, wishes.recv()).await;
-            let (wish, answer) = match wished {
-                Ok(Some((wish, answer))) => (wish, Some(answer)),
+            let received = tokio::time::timeout_at(renew_at, requests.recv()).await;
+            let (request, result_tx) = match received {
+                Ok(Some((request, result_tx))) => (request, Some(result_tx)),
                 Ok(None) => break,
-                Err(_) => (Wish::Renew, None),
+                Err(_) => (LockRequest::Renew, None),
             };
-            // It has what it wants, and believes so without asking.
-            if (wish == Wish::Acquire) == holds && wish != Wish::Renew {
-                answer.map(|answer| answer.send(true));
+            // The contender is already in the requested state, so do not contact the store.
+            if (request == LockRequest::Acquire) == holds && request != LockRequest::Renew {
+                result_tx.map(|result_tx| result_tx.send(true));
                 continue;
             }
-            if wish == Wish::Release {
+            if request == LockRequest::Release {
                 holds = false;
-                self.record(host, Role::Backup);
+                self.record_role(host, Role::Follower);
             }
-            let Ok(Ok(Answer { is_granted, until: now })) = tokio::time::timeout_at(until, lease.ask(wish)).await
+            let Ok(Ok(LockResponse { is_granted, valid_until: renewed_until })) =
+                tokio::time::timeout_at(until, session.request(request)).await
             else {
                 break;
             };
-            if let Some(now) = now {
-                (until, renew_at) = (now, Instant::now() + self.session / 3);
-                self.count_on(host, node, until);
+            if let Some(renewed_until) = renewed_until {
+                (until, renew_at) = (renewed_until, Instant::now() + self.session_timeout / 3);
+                self.record_lease(host, node, until);
             }
-            if wish == Wish::Acquire && is_granted {
+            if request == LockRequest::Acquire && is_granted {
                 holds = true;
-                self.record(host, Role::Primary);
+                self.record_role(host, Role::Leader);
             }
-            answer.map(|answer| answer.send(is_granted));
+            result_tx.map(|result_tx| result_tx.send(is_granted));
         }
         if holds {
-            self.record(host, Role::Backup);
+            self.record_role(host, Role::Follower);
         }
     }
 
-    fn record(&self, host: HostId, role: Role) {
-        self.fabric.recorder().record(host, What::Role { role, scope: Scope::Shard(0), term: 0 });
+    fn record_role(&self, host: HostId, role: Role) {
+        self.fabric.recorder().record(host, EventKind::Role { role, scope: KeyScope::Shard(0), term: 0 });
     }
 
-    fn count_on(&self, host: HostId, node: HostId, until: Instant) {
+    fn record_lease(&self, host: HostId, node: HostId, until: Instant) {
         let local_ns = self.fabric.recorder().now_ns();
-        let left_ns = until.saturating_duration_since(Instant::now()).as_nanos() as u64;
-        self.fabric.recorder().record(host, What::Leased { by: node, local_ns, until_ns: local_ns + left_ns });
+        let remaining_ns = until.saturating_duration_since(Instant::now()).as_nanos() as u64;
+        self.fabric
+            .recorder()
+            .record(host, EventKind::Leased { by: node, local_ns, until_ns: local_ns + remaining_ns });
     }
 }

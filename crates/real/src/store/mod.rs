@@ -1,23 +1,23 @@
-//! Clients of other people's stores: what they speak, over real TCP connections.
+//! Clients for third-party stores, over real TCP connections.
 //!
-//! A [`Store`] is one protocol. The clients of the testbed ([`schism::clients`]) follow their scripts and write the
-//! history; a store sends one operation at a time, and says what it knows of the outcome.
+//! A [`StoreClient`] implements one protocol. The testbed's clients ([`run_grader::clients`]) follow their scripts and
+//! record the history. A store client sends one operation at a time and reports what is known about its outcome.
 
 mod adapter;
 mod etcd;
 mod locks;
 mod redis;
 
-use super::namespace::Networks;
-use super::subject::Protocol;
-use crate::error::RealError;
-use locks::{Lease, Locks};
-use schism::fault::fold::Topology;
+use super::namespace::NetworkNamespaces;
+use super::system_spec::ClientProtocol;
+use crate::error::RealRunError;
+use locks::{LockSession, LockWorkload};
+use schism::fault::active_faults::Topology;
 use schism::host::Host;
 use schism::host::fabric::Fabric;
 use schism::kv::{Op, Response};
-use schism::systems::protocol::Reply;
-use schism::systems::{Answering, Attempt, Attempted, Cluster, Process};
+use schism::systems::protocol::ClientReply;
+use schism::systems::{AttemptFuture, AttemptResult, Cluster, OperationAttempt, ProcessFuture};
 use schism::trace::{HostId, Role};
 use std::cell::Cell;
 use std::future::Future;
@@ -29,139 +29,160 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A future of the thread on which all clients live.
-pub(crate) type Local<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+/// A boxed future that runs on the single client thread and need not be `Send`.
+pub(crate) type LocalBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
-/// An operation to be sent.
-pub(crate) struct Asking {
-    /// The client, numbered across sites.
-    pub by: u32,
-    /// The host on which it lives.
-    pub client: HostId,
-    /// The node that it prefers.
+/// An operation that a client sends to a store.
+pub(crate) struct StoreInvocation {
+    /// The index of the client, unique across sites.
+    pub client_index: u32,
+    /// The host of the client.
+    pub client_host: HostId,
+    /// The client's preferred node.
     pub node: HostId,
-    /// What it asks for.
+    /// The operation to perform.
     pub op: Op,
-    /// How long the client waits.
+    /// The timeout of the attempt.
     pub timeout: Duration,
-    /// Whether the operation may have reached a node: set before the first byte of it is written.
+    /// Whether the operation may have reached a node. Set before its first byte is written.
     pub is_sent: Cell<bool>,
 }
 
-/// An operation that took effect.
+/// The result of an operation that took effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Done {
-    /// What it returned.
+pub(crate) struct StoreResponse {
+    /// The value that the operation returned.
     pub outcome: Response,
-    /// The node that answered.
-    pub by: HostId,
-    /// The term that the node named; 0 if it named none.
+    /// The node that responded.
+    pub responder: HostId,
+    /// The term that the node reported, or 0 if it reported none.
     pub term: u64,
 }
 
-/// Why there is no answer.
+/// The reason why an operation has no result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    /// The operation has not taken effect and will not.
+pub(crate) enum StoreError {
+    /// The operation did not and will not take effect.
     Refused,
-    /// It may have.
-    Unknown,
+    /// The operation may have taken effect.
+    Indeterminate,
 }
 
-/// What a node says of itself.
+/// The status that a node reports about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct View {
-    /// Its role.
+pub(crate) struct NodeStatus {
+    /// The role of the node.
     pub role: Role,
-    /// The term or epoch in which it has it; 0 if it names none.
+    /// The term or epoch of the role, or 0 if the node reports none.
     pub term: u64,
-    /// Whether it knows all the others, so that the run may begin.
+    /// Whether the node knows all the others, so that the run can start.
     pub is_ready: bool,
 }
 
-/// A protocol between clients and the nodes of a store.
-pub(crate) trait Store {
-    /// Sends one operation and waits for the answer. The caller sets the deadline, by dropping the future.
-    fn perform<'a>(&'a self, asking: &'a Asking) -> Local<'a, Result<Done, Trouble>>;
+/// A client for the protocol of a third-party store.
+pub(crate) trait StoreClient {
+    /// Sends one operation and waits for the response. The caller enforces the deadline by dropping the future.
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>>;
 
-    /// Asks a node, from its own host, what it is.
-    fn look<'a>(&'a self, node: HostId) -> Local<'a, io::Result<View>>;
+    /// Queries the status of a node from its own host.
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>>;
 
-    /// Opens a lock session of this length from a client host to a node, and also returns until when it is valid.
-    fn open(&self, _from: HostId, _to: HostId, _length: Duration) -> Local<'_, io::Result<(Box<dyn Lease>, Instant)>> {
+    /// Opens a lock session with the given timeout from a client host to a node. Returns the session and its expiry
+    /// time.
+    fn open_session(
+        &self,
+        _from: HostId,
+        _to: HostId,
+        _timeout: Duration,
+    ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
         Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
     }
 
     /// Returns an error if the client itself has failed. The run then has no verdict.
-    fn check(&self) -> Result<(), RealError> {
+    fn check_health(&self) -> Result<(), RealRunError> {
         Ok(())
     }
 
     /// Verifies at the end of a run that the client itself still works.
-    fn finish(&self) -> Local<'_, Result<(), RealError>> {
+    fn finish(&self) -> LocalBoxFuture<'_, Result<(), RealRunError>> {
         Box::pin(async { Ok(()) })
     }
 }
 
-/// Starts the client of a protocol. Adapters get the `directory` for their files, and the clients' attempt timeout.
-pub(crate) async fn start(
-    protocol: &Protocol,
+/// Starts the client for a protocol. Adapters keep their files in `directory` and receive the attempt timeout.
+pub(crate) async fn start_client(
+    protocol: &ClientProtocol,
     topology: &Topology,
-    networks: &Arc<Networks>,
+    networks: &Arc<NetworkNamespaces>,
     directory: &Path,
     timeout_ms: u64,
-) -> Result<Rc<dyn Store>, RealError> {
+) -> Result<Rc<dyn StoreClient>, RealRunError> {
     Ok(match *protocol {
-        Protocol::Etcd { port, local_reads, .. } => Rc::new(etcd::Etcd::new(networks.clone(), port, local_reads)),
-        Protocol::Redis { port, sentinel } => {
-            Rc::new(redis::Redis::new(networks.clone(), port, sentinel, topology.nodes))
+        ClientProtocol::Etcd { port, local_reads, .. } => {
+            Rc::new(etcd::EtcdClient::new(networks.clone(), port, local_reads))
         }
-        Protocol::Adapter(ref config) => {
-            Rc::new(adapter::Adapters::start(config, topology, networks, directory, timeout_ms).await?)
+        ClientProtocol::Redis { port, sentinel } => {
+            Rc::new(redis::RedisClient::new(networks.clone(), port, sentinel, topology.nodes))
+        }
+        ClientProtocol::Adapter(ref config) => {
+            Rc::new(adapter::AdapterClient::start(config, topology, networks, directory, timeout_ms).await?)
         }
     })
 }
 
-/// A store whose nodes are other people's processes, as its clients see it.
-pub(crate) struct Foreign {
-    store: Rc<dyn Store>,
-    locks: Option<Locks>,
+/// The client side of a cluster whose nodes are third-party processes.
+pub(crate) struct ThirdPartyCluster {
+    store: Rc<dyn StoreClient>,
+    locks: Option<LockWorkload>,
 }
 
-impl Foreign {
-    /// With a `lock_session`, clients contend for a lock instead of reading and writing keys.
-    pub(crate) fn new(store: Rc<dyn Store>, fabric: &Arc<Fabric>, lock_session: Option<Duration>) -> Foreign {
-        let locks = lock_session.map(|session| Locks::new(store.clone(), fabric.clone(), session));
-        Foreign { store, locks }
+impl ThirdPartyCluster {
+    /// Creates the cluster. With a `lock_session`, clients contend for a lock instead of reading and writing keys.
+    pub(crate) fn new(
+        store: Rc<dyn StoreClient>,
+        fabric: &Arc<Fabric>,
+        lock_session: Option<Duration>,
+    ) -> ThirdPartyCluster {
+        let locks = lock_session.map(|session| LockWorkload::new(store.clone(), fabric.clone(), session));
+        ThirdPartyCluster { store, locks }
     }
 }
 
-impl Cluster for Foreign {
-    fn process(&self, _host: Host) -> Process {
-        unreachable!("its nodes are processes of the operating system")
+impl Cluster for ThirdPartyCluster {
+    fn node_process(&self, _host: Host) -> ProcessFuture {
+        unreachable!("the nodes run as operating system processes")
     }
 
-    fn attempt<'a>(&'a self, attempt: Attempt<'a>) -> Answering<'a> {
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
-            let Attempt { client, node, command, by, timeout, .. } = attempt;
-            let asking = Asking { by, client: client.id(), node, op: command.op, timeout, is_sent: Cell::new(false) };
-            let performed = match &self.locks {
-                Some(locks) => Box::pin(locks.perform(&asking)),
-                None => self.store.perform(&asking),
+            let OperationAttempt { client, node, command, client_id, timeout, .. } = attempt;
+            let invocation = StoreInvocation {
+                client_index: client_id,
+                client_host: client.id(),
+                node,
+                op: command.op,
+                timeout,
+                is_sent: Cell::new(false),
             };
-            let reply = match tokio::time::timeout(timeout, performed).await {
-                Ok(Ok(Done { outcome, by, term })) => Reply::Ok { outcome, acknowledged_by: by, term },
-                Ok(Err(Trouble::Unknown)) => Reply::Unknown,
-                Ok(Err(Trouble::Refused)) => Reply::Refused { hint: None },
-                Err(_) if asking.is_sent.get() => Reply::Unknown,
-                Err(_) => Reply::Refused { hint: None },
+            let result = match &self.locks {
+                Some(locks) => Box::pin(locks.perform(&invocation)),
+                None => self.store.perform(&invocation),
             };
-            Attempted::from(reply)
+            let reply = match tokio::time::timeout(timeout, result).await {
+                Ok(Ok(StoreResponse { outcome, responder: client_id, term })) => {
+                    ClientReply::Ok { outcome, acknowledged_by: client_id, term }
+                }
+                Ok(Err(StoreError::Indeterminate)) => ClientReply::Unknown,
+                Ok(Err(StoreError::Refused)) => ClientReply::Refused { hint: None },
+                Err(_) if invocation.is_sent.get() => ClientReply::Unknown,
+                Err(_) => ClientReply::Refused { hint: None },
+            };
+            AttemptResult::from(reply)
         })
     }
 
-    /// A store that knows no command twice would execute it twice.
-    fn may_repeat(&self, _operation: u32) -> bool {
+    /// Third-party stores do not deduplicate requests, so a retry could execute twice.
+    fn can_retry(&self, _operation: u32) -> bool {
         false
     }
 }

@@ -1,4 +1,4 @@
-"""A key-value store in memory (`server BUG`) and its adapter (no arguments), either of which can be told to misbehave."""
+"""An in-memory key-value store (`server BUG`) and its adapter (no arguments), each with optional injected bugs."""
 
 import itertools
 import os
@@ -26,7 +26,7 @@ def run_server(bug):
             is_write = f in ("put", "delete") or f == "cas" and found == expected
             if is_write and not (bug == "loses-writes" and number % 3 == 0):
                 data[key] = value
-        if bug == "answers-late" and number % 15 == 0:
+        if bug == "responds-late" and number % 15 == 0:
             time.sleep(0.6)
         return found
 

@@ -1,4 +1,4 @@
-//! Runs on real processes: short ones. Those that need privileges run with `--include-ignored`.
+//! Short runs on real processes. Tests that need privileges run with `--include-ignored`.
 
 #![cfg(target_os = "linux")]
 
@@ -10,11 +10,11 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Two data centres, cut for two seconds.
-const CUT: &str = r#"
+/// Two data centres that are partitioned for two seconds.
+const PARTITION: &str = r#"
 version = 1
 name = "cut"
-title = "A cut of two seconds"
+title = "A two-second partition"
 
 [[sites]]
 name = "east"
@@ -46,95 +46,104 @@ fault = "partition"
 groups = [["east"], ["west"]]
 "#;
 
-/// A folder with the scenario above in `cut.toml`.
-fn folder() -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("cut.toml"), CUT).unwrap();
-    folder
+/// Creates a temporary directory with the scenario above in `partition.toml`.
+fn scenario_dir() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("partition.toml"), PARTITION).unwrap();
+    dir
 }
 
-/// The command, in a folder.
-fn command(folder: &TempDir, arguments: &str) -> Command {
+/// Returns a `schism-real` command that runs in `dir`.
+fn command(dir: &TempDir, arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism-real"));
-    command.current_dir(folder.path()).args(arguments.split_whitespace());
+    command.current_dir(dir.path()).args(arguments.split_whitespace());
     command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG");
     command
 }
 
-/// What was said to people, on one line, without the frame that errors are printed in.
-fn said(output: &Output) -> String {
+/// Returns standard error on one line, without the frame around error messages.
+fn stderr_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).replace('\u{2502}', " ").split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
 #[ignore = "needs user namespaces and /dev/net/tun"]
-fn a_cut_on_a_real_kernel_divides_two_primaries() {
-    let folder = folder();
-    let arguments = "real cut.toml --subject dual-primary --seed 1 --html page.html --format json";
-    let ran = command(&folder, arguments).output().unwrap();
-    let outcome: Value = serde_json::from_slice(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {}", said(&ran)));
-    assert_eq!((ran.status.code(), outcome["verdict"].as_str()), (Some(1), Some("violation")), "{}", said(&ran));
-    let split = outcome["violations"].as_array().unwrap().iter().find(|found| found["check"] == "split_brain");
+fn partition_causes_split_brain_in_dual_primary() {
+    let dir = scenario_dir();
+    let arguments = "real partition.toml --system dual-primary --seed 1 --html page.html --format json";
+    let output = command(&dir, arguments).output().unwrap();
+    let outcome: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+    assert_eq!(
+        (output.status.code(), outcome["verdict"].as_str()),
+        (Some(1), Some("violation")),
+        "{}",
+        stderr_text(&output)
+    );
+    let split = outcome["violations"].as_array().unwrap().iter().find(|violation| violation["check"] == "split_brain");
     assert_eq!(split.unwrap()["certificate"]["operations"].as_array().unwrap().len(), 2);
-    assert!(outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0, "the cut swallowed packets");
-    let page = std::fs::read_to_string(folder.path().join("page.html")).unwrap();
-    assert!(said(&ran).contains("routed: ") && page.contains("dual-primary"));
+    assert!(outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0, "the partition dropped no packets");
+    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
+    assert!(stderr_text(&output).contains("routed: ") && page.contains("dual-primary"));
 }
 
 #[test]
-fn a_table_needs_a_scenario_with_faults() {
-    let folder = folder();
-    let calm = CUT.split_once("[[faults]]").unwrap().0;
-    std::fs::write(folder.path().join("calm.toml"), calm).unwrap();
-    let refused = command(&folder, "real compare calm.toml --subjects raft --seeds 1").output().unwrap();
+fn outage_table_requires_a_scenario_with_faults() {
+    let dir = scenario_dir();
+    let calm = PARTITION.split_once("[[faults]]").unwrap().0;
+    std::fs::write(dir.path().join("calm.toml"), calm).unwrap();
+    let output = command(&dir, "real compare calm.toml --systems raft --seeds 1").output().unwrap();
     assert!(
-        refused.status.code() == Some(64) && said(&refused).contains("name one with [[faults]]"),
+        output.status.code() == Some(64) && stderr_text(&output).contains("use a scenario with [[faults]]"),
         "{}",
-        said(&refused)
+        stderr_text(&output)
     );
 }
 
 #[test]
 #[ignore = "needs user namespaces and /dev/net/tun"]
-fn a_table_says_what_each_fault_costs() {
-    let folder = folder();
-    let ran =
-        command(&folder, "real compare cut.toml --subjects dual-primary --seeds 1 --format json").output().unwrap();
-    let row: Value = serde_json::from_slice(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {}", said(&ran)));
-    assert_eq!((&row["kind"], &row["runs"], &row["subject"]), (&"outages".into(), &1.into(), &"dual-primary".into()));
+fn outage_table_reports_each_fault() {
+    let dir = scenario_dir();
+    let output =
+        command(&dir, "real compare partition.toml --systems dual-primary --seeds 1 --format json").output().unwrap();
+    let row: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+    assert_eq!((&row["kind"], &row["runs"], &row["system"]), (&"outages".into(), &1.into(), &"dual-primary".into()));
     assert!(row["two_leaders_ms"][0].as_u64().unwrap() > 0, "each site has a primary: {row}");
 }
 
 #[test]
 #[ignore = "needs user namespaces, /dev/net/tun and /dev/fuse"]
-fn a_power_failure_takes_what_a_node_had_only_in_its_kernel() {
-    let folder = folder();
-    let (before, _) = CUT.split_once("[[faults]]").unwrap();
+fn power_loss_discards_unsynced_data() {
+    let dir = scenario_dir();
+    let (before, _) = PARTITION.split_once("[[faults]]").unwrap();
     let fault = "[[faults]]\nat_ms = 2500\nfor_ms = 500\nfault = \"power_loss\"\ntarget = ";
     let all = format!("{before}{fault}\"east.nodes\"\n{fault}\"west.nodes\"\n");
-    std::fs::write(folder.path().join("power.toml"), all).unwrap();
-    let run = |subject: &str| {
-        let arguments = format!("real power.toml --subject {subject} --seed 1 --format json");
-        let ran = command(&folder, &arguments).output().unwrap();
-        let lines: Vec<Value> =
-            String::from_utf8_lossy(&ran.stdout).lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
-        assert_eq!(lines.len(), 2, "{}", said(&ran));
-        assert_eq!((&lines[1]["loss"], &lines[1]["power_losses"]), (&"ext4".into(), &3.into()), "{}", lines[1]);
+    std::fs::write(dir.path().join("power.toml"), all).unwrap();
+    let run = |system: &str| {
+        let arguments = format!("real power.toml --system {system} --seed 1 --format json");
+        let output = command(&dir, &arguments).output().unwrap();
+        let lines: Vec<Value> = String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .filter_map(|line| serde_json::from_str(line).ok())
+            .collect();
+        assert_eq!(lines.len(), 2, "{}", stderr_text(&output));
+        assert_eq!((&lines[1]["crash_model"], &lines[1]["power_losses"]), (&"ext4".into(), &3.into()), "{}", lines[1]);
         let lost = lines[0]["lost_acked_writes"].as_u64().unwrap();
         (lines[0]["verdict"].as_str().unwrap().to_owned(), lost > 0)
     };
     assert_eq!(run("raft"), ("pass".to_owned(), false));
-    assert_eq!(run("raft-memory"), ("violation".to_owned(), true), "it keeps nothing on its disk");
+    assert_eq!(run("raft-memory"), ("violation".to_owned(), true), "raft-memory persists nothing");
 }
 
-/// Processes by parent, and what distinguishes each from a later one of the same number.
+/// Maps each process ID to its parent and its start time, which distinguishes it from a later process with the same ID.
 fn processes() -> BTreeMap<u32, (u32, String)> {
     let mut all = BTreeMap::new();
     for entry in std::fs::read_dir("/proc").unwrap().filter_map(Result::ok) {
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
         let Ok(text) = std::fs::read_to_string(entry.path().join("stat")) else { continue };
         let fields: Vec<&str> = text.rsplit(')').next().unwrap().split_whitespace().collect();
-        // A process that has ended and was not waited for is no process any more.
+        // Skip zombies.
         if fields[0] != "Z" {
             all.insert(id, (fields[1].parse().unwrap(), fields[19].to_owned()));
         }
@@ -142,75 +151,75 @@ fn processes() -> BTreeMap<u32, (u32, String)> {
     all
 }
 
-/// A process and all that it started, with what distinguishes each.
-fn family(of: u32) -> Vec<(u32, String)> {
+/// Returns the ID and start time of a process and of all its descendants.
+fn process_tree(root: u32) -> Vec<(u32, String)> {
     let all = processes();
-    let mut found = vec![of];
-    let mut at = 0;
-    while at < found.len() {
-        let own = found[at];
-        found.extend(all.iter().filter(|(_, (parent, _))| *parent == own).map(|(id, _)| *id));
-        at += 1;
+    let mut found = vec![root];
+    let mut index = 0;
+    while index < found.len() {
+        let current = found[index];
+        found.extend(all.iter().filter(|(_, (parent, _))| *parent == current).map(|(id, _)| *id));
+        index += 1;
     }
     found.iter().filter_map(|id| Some((*id, all.get(id)?.1.clone()))).collect()
 }
 
-/// Waits until a run's nodes are there.
-fn grown(child: &Child) -> Vec<(u32, String)> {
+/// Waits until all nodes of a run have started and returns its processes.
+fn wait_for_nodes(child: &Child) -> Vec<(u32, String)> {
     for _ in 0..600 {
-        let family = family(child.id());
-        // The command, `unshare`, the conductor and three nodes.
-        if family.len() >= 6 {
-            return family;
+        let tree = process_tree(child.id());
+        // The command, `unshare`, the supervisor and three nodes.
+        if tree.len() >= 6 {
+            return tree;
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    panic!("the run did not come up: {:?}", family(child.id()));
+    panic!("the run did not start: {:?}", process_tree(child.id()));
 }
 
 #[test]
 #[ignore = "needs user namespaces and /dev/net/tun"]
-fn whichever_process_is_killed_all_others_end() {
-    let folder = folder();
+fn killing_any_process_ends_all_others() {
+    let dir = scenario_dir();
     for victim in 0..6 {
-        let mut command = command(&folder, "real cut.toml --subject dual-primary");
+        let mut command = command(&dir, "real partition.toml --system dual-primary");
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        let family = grown(&child);
-        let id = family[victim].0.to_string();
+        let tree = wait_for_nodes(&child);
+        let id = tree[victim].0.to_string();
         assert!(Command::new("kill").args(["-9", &id]).status().unwrap().success());
-        let is_left = || {
+        let has_survivors = || {
             let now = processes();
-            family.iter().any(|(id, since)| now.get(id).is_some_and(|(_, started)| started == since))
+            tree.iter().any(|(id, since)| now.get(id).is_some_and(|(_, started)| started == since))
         };
         let ended = (0..400).any(|_| {
-            // Waits for the command, so that it is not counted as left.
+            // Reap the command so that it does not count as a survivor.
             let _ = child.try_wait();
             std::thread::sleep(Duration::from_millis(50));
-            !is_left()
+            !has_survivors()
         });
-        assert!(ended, "after the death of process {victim} of {family:?} some are left");
+        assert!(ended, "processes survived after killing process {victim} of {tree:?}");
     }
 }
 
-/// Asserts that a run of `subject` ends with this exit code and message. `text` is the content of `mine.toml`.
-fn assert_refused(subject: &str, text: &str, code: i32, why: &str) {
-    let folder = folder();
-    std::fs::write(folder.path().join("mine.toml"), text).unwrap();
-    let ran = command(&folder, &format!("real cut.toml --subject {subject}")).output().unwrap();
-    assert!(ran.status.code() == Some(code) && said(&ran).contains(why), "{}", said(&ran));
+/// Asserts that a run of `system` fails with this exit code and message. `text` is the content of `mine.toml`.
+fn assert_refused(system: &str, text: &str, code: i32, message: &str) {
+    let dir = scenario_dir();
+    std::fs::write(dir.path().join("mine.toml"), text).unwrap();
+    let output = command(&dir, &format!("real partition.toml --system {system}")).output().unwrap();
+    assert!(output.status.code() == Some(code) && stderr_text(&output).contains(message), "{}", stderr_text(&output));
 }
 
 #[test]
-fn a_subject_that_cannot_be_used_is_refused_before_anything_runs() {
-    assert_refused("etdc", "", 65, "subjects: etcd, etcd-local-reads, ");
+fn invalid_system_is_rejected_before_the_run() {
+    assert_refused("etdc", "", 65, "systems: etcd, etcd-local-reads, ");
     let typo = "version = 1\nname = \"mine\"\ntitel = \"\"\n";
     assert_refused("mine.toml", typo, 65, "mine.toml: TOML parse error at line 3");
 }
 
 #[test]
 #[ignore = "needs user namespaces and /dev/net/tun"]
-fn a_missing_program_is_reported_with_its_install_line() {
-    let subject = "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\
-                   protocol = { speaks = \"redis\", port = 1 }\n[[process]]\ncommand = [\"no-such-program\"]\n";
-    assert_refused("mine.toml", subject, 70, "there is no program `no-such-program`, which mine needs: make it");
+fn missing_program_is_reported_with_install_instructions() {
+    let system = "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\
+                   protocol = { kind = \"redis\", port = 1 }\n[[process]]\ncommand = [\"no-such-program\"]\n";
+    assert_refused("mine.toml", system, 70, "program `no-such-program` not found; mine requires it: make it");
 }

@@ -1,42 +1,43 @@
-//! Delta debugging: leaves out as many items of a list as possible, large parts first.
+//! Delta debugging: removes as many list items as possible, starting with large chunks.
 
 use super::search::Search;
 use crate::Scenario;
 
-/// Leaves out items of the best scenario, in parts that are halved down to `finest` items; with `finest` 1
-/// none of the remaining items can be left out alone. `items` returns how many there are; `without` leaves out
-/// those from the first index up to the second.
+/// Removes items from the best scenario in chunks, halving the chunk size down to `finest`. If `finest` is 1, no single
+/// remaining item can be removed.
+///
+/// `items` returns the number of items, and `without` removes a half-open range of them.
 pub(super) fn ddmin(
     search: &mut Search<'_>,
     finest: usize,
     items: impl Fn(&Scenario) -> usize,
     without: impl Fn(&Scenario, usize, usize) -> Option<Scenario>,
 ) {
-    let mut part = items(search.best());
-    while part >= finest.max(1) {
+    let mut chunk_size = items(search.best());
+    while chunk_size >= finest.max(1) {
         let mut removed = false;
         let mut at = 0;
         loop {
             let base = search.best().clone();
             let (count, base, without) = (items(&base), &base, &without);
-            let starts = (at..count).step_by(part);
-            let parts = starts.map(|start| without(base, start, (start + part).min(count)));
-            match search.first(parts) {
-                // The items after the gap have moved up into it.
-                Some(place) => at += place * part,
+            let starts = (at..count).step_by(chunk_size);
+            let candidates = starts.map(|start| without(base, start, (start + chunk_size).min(count)));
+            match search.try_candidates(candidates) {
+                // The items after the removed chunk have shifted down.
+                Some(index) => at += index * chunk_size,
                 None => break,
             }
             removed = true;
         }
-        if search.is_spent() {
+        if search.is_exhausted() {
             break;
         }
         let count = items(search.best());
-        part = match part {
-            // Another round: an item that was needed before may not be needed now.
+        chunk_size = match chunk_size {
+            // Repeat, because an item that was needed earlier may no longer be.
             1 if removed => 1,
             1 => 0,
-            part => (part.min(count.max(1)) / 2).max(1),
+            chunk_size => (chunk_size.min(count.max(1)) / 2).max(1),
         };
     }
 }

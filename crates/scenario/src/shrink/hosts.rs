@@ -1,101 +1,104 @@
-//! Reductions of the hosts: leaves out nodes, sites and clients, and renumbers everything that names the others.
+//! Reductions that remove nodes, sites and clients, and renumber references to the remaining ones.
 
-use super::plain::truthful;
 use super::search::explicit;
+use super::simplify::sync_workload;
 use crate::Scenario;
 use crate::{ScriptedOp, Site};
-use schism_sim::fault::chaos::MessageFault;
+use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::model::{Fault, Target};
-use schism_sim::fault::remaining::Remaining;
+use schism_sim::fault::remaining_hosts::RemainingHosts;
 use schism_sim::fault::topology::Topology;
 use schism_trace::HostId;
 
-/// How many nodes a scenario has.
-pub(super) fn nodes(scenario: &Scenario) -> usize {
+pub(super) fn node_count(scenario: &Scenario) -> usize {
     scenario.sites.iter().map(|site| usize::from(site.nodes)).sum()
 }
 
-/// How many clients a scenario has.
-pub(super) fn clients(scenario: &Scenario) -> usize {
+pub(super) fn client_count(scenario: &Scenario) -> usize {
     scenario.sites.iter().map(|site| usize::from(site.clients)).sum()
 }
 
-/// Without a whole site.
+/// Removes a site.
 pub(super) fn without_site(base: &Scenario, site: usize) -> Option<Scenario> {
     let topology = base.topology();
     let client_sites = base.client_sites();
-    keep(base, |node| topology.site_of(HostId(node as u16 + 1)) != Some(site), |client| client_sites[client] != site)
+    retain_hosts(
+        base,
+        |node| topology.site_of(HostId(node as u16 + 1)) != Some(site),
+        |client| client_sites[client] != site,
+    )
 }
 
-/// Without the nodes from one index (from 0) up to another.
+/// Removes the nodes with 0-based indices in `from..to`.
 pub(super) fn without_nodes(base: &Scenario, from: usize, to: usize) -> Option<Scenario> {
-    keep(base, |node| !(from..to).contains(&node), |_| true)
+    retain_hosts(base, |node| !(from..to).contains(&node), |_| true)
 }
 
-/// Without the clients from one number up to another, and their operations.
+/// Removes the clients in `from..to` and their operations.
 pub(super) fn without_clients(base: &Scenario, from: usize, to: usize) -> Option<Scenario> {
-    keep(base, |_| true, |client| !(from..to).contains(&client))
+    retain_hosts(base, |_| true, |client| !(from..to).contains(&client))
 }
 
-/// Without clients that have nothing to do.
+/// Removes clients that have no operations.
 pub(super) fn without_idle_clients(base: &Scenario) -> Option<Scenario> {
     let script = &explicit(base).script;
-    keep(base, |_| true, |client| script.iter().any(|op| op.client as usize == client))
+    retain_hosts(base, |_| true, |client| script.iter().any(|op| op.client as usize == client))
 }
 
-/// With one client's operations given to another client, and without the first.
-pub(super) fn merged(base: &Scenario, gone: usize, into: usize) -> Option<Scenario> {
+/// Reassigns one client's operations to the client `into`, and removes the former.
+pub(super) fn merge_clients(base: &Scenario, removed: usize, into: usize) -> Option<Scenario> {
     let moved = super::search::with_explicit(base, |explicit| {
         let script = explicit.script.iter_mut();
-        script.filter(|op| op.client as usize == gone).for_each(|op| op.client = into as u32);
+        script.filter(|op| op.client as usize == removed).for_each(|op| op.client = into as u32);
     });
-    without_clients(&moved, gone, gone + 1)
+    without_clients(&moved, removed, removed + 1)
 }
 
-/// Keeps some nodes (numbered from 0) and some clients; `None` if no node or no client would be left.
-/// A site without nodes is left out, together with its clients.
-fn keep(base: &Scenario, node: impl Fn(usize) -> bool, client: impl Fn(usize) -> bool) -> Option<Scenario> {
+/// Retains the nodes (0-based) and clients that match the predicates. A site left without nodes is removed along with
+/// its clients. Returns `None` if no node or no client would remain.
+fn retain_hosts(base: &Scenario, node: impl Fn(usize) -> bool, client: impl Fn(usize) -> bool) -> Option<Scenario> {
     let old = base.topology();
     let client_sites = base.client_sites();
     let kept_nodes = |site: usize| old.sites[site].nodes.iter().filter(|host| node(host.index() - 1)).count() as u16;
-    let stays = |index: usize| client(index) && kept_nodes(client_sites[index]) > 0;
-    let settle = |(index, site): (usize, &Site)| {
-        let clients = (0..client_sites.len()).filter(|client| client_sites[*client] == index && stays(*client)).count();
+    let is_retained = |index: usize| client(index) && kept_nodes(client_sites[index]) > 0;
+    let resize = |(index, site): (usize, &Site)| {
+        let clients =
+            (0..client_sites.len()).filter(|client| client_sites[*client] == index && is_retained(*client)).count();
         Site { nodes: kept_nodes(index), clients: clients as u16, ..site.clone() }
     };
     let mut smaller = base.clone();
-    smaller.sites = base.sites.iter().enumerate().map(settle).filter(|site| site.nodes > 0).collect();
-    let asks = smaller.sites.iter().any(|site| site.clients > 0);
-    if !asks || smaller.sites.iter().all(|site| site.witness) {
+    smaller.sites = base.sites.iter().enumerate().map(resize).filter(|site| site.nodes > 0).collect();
+    let has_clients = smaller.sites.iter().any(|site| site.clients > 0);
+    if !has_clients || smaller.sites.iter().all(|site| site.witness) {
         return None;
     }
     let named = |name: &String| smaller.sites.iter().any(|site| site.name == *name);
     smaller.latency.between.retain(|between| named(&between.a) && named(&between.b));
 
     let new = smaller.topology();
-    let moves = Moves::new(&old, &new, &node);
-    let new_client = |index: u32| (0..index as usize).filter(|client| stays(*client)).count() as u32;
+    let mapping = HostMapping::new(&old, &new, &node);
+    let new_client = |index: u32| (0..index as usize).filter(|client| is_retained(*client)).count() as u32;
     let explicit = smaller.explicit.as_mut()?;
-    explicit.schedule = explicit.schedule.iter().filter_map(|fault| moves.fault(fault)).collect();
-    let script = explicit.script.iter().filter(|op| stays(op.client as usize));
+    explicit.schedule = explicit.schedule.iter().filter_map(|fault| mapping.fault(fault)).collect();
+    let script = explicit.script.iter().filter(|op| is_retained(op.client as usize));
     explicit.script = script.map(|op| ScriptedOp { client: new_client(op.client), ..*op }).collect();
     if let Some(message_faults) = &mut explicit.message_faults {
         *message_faults =
-            message_faults.iter().filter_map(|message_fault| moves.message_fault(message_fault)).collect();
+            message_faults.iter().filter_map(|message_fault| mapping.message_fault(message_fault)).collect();
     }
-    Some(truthful(&smaller))
+    Some(sync_workload(&smaller))
 }
 
-/// Where the hosts of one topology are in another.
-struct Moves<'a> {
-    /// By old host.
+/// A mapping from the hosts of one topology to those of another.
+struct HostMapping<'a> {
+    /// The new ID of each host, indexed by its old ID.
     hosts: Vec<Option<HostId>>,
     old: &'a Topology,
     new: &'a Topology,
 }
 
-impl<'a> Moves<'a> {
-    fn new(old: &'a Topology, new: &'a Topology, keeps: impl Fn(usize) -> bool) -> Moves<'a> {
+impl<'a> HostMapping<'a> {
+    fn new(old: &'a Topology, new: &'a Topology, keeps: impl Fn(usize) -> bool) -> HostMapping<'a> {
         let mut next = 0;
         let mut hosts = vec![Some(HostId::WORLD)];
         for node in 0..old.nodes {
@@ -103,17 +106,17 @@ impl<'a> Moves<'a> {
             hosts.push(keeps(node).then_some(HostId(next)));
         }
         hosts.extend(old.client_hosts().map(|(_, host)| new.host(old.name(host))));
-        Moves { hosts, old, new }
+        HostMapping { hosts, old, new }
     }
 
     fn message_fault(&self, message_fault: &MessageFault) -> Option<MessageFault> {
         let mut message_fault = *message_fault;
-        message_fault.place.from = *self.hosts.get(message_fault.place.from.index())?.as_ref()?;
-        message_fault.place.to = *self.hosts.get(message_fault.place.to.index())?.as_ref()?;
+        message_fault.key.from = *self.hosts.get(message_fault.key.from.index())?.as_ref()?;
+        message_fault.key.to = *self.hosts.get(message_fault.key.to.index())?.as_ref()?;
         Some(message_fault)
     }
 
-    /// The new name of a target, if it still exists.
+    /// Returns the new name of `target`, if it still exists.
     fn target(&self, target: &Target) -> Option<Target> {
         let node = self.old.node_ids().find(|node| self.old.name(*node) == target.0);
         match node {
@@ -122,9 +125,9 @@ impl<'a> Moves<'a> {
         }
     }
 
-    /// The fault among those that are left; `None` if it concerns none of them.
+    /// Restricts `fault` to the remaining hosts. Returns `None` if it affects none of them.
     fn fault(&self, fault: &Fault) -> Option<Fault> {
-        let kind = fault.kind.among(&Remaining(&|target| self.target(target)))?;
+        let kind = fault.kind.restrict_to(&RemainingHosts(&|target| self.target(target)))?;
         Some(Fault { kind, ..*fault })
     }
 }

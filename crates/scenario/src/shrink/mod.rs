@@ -1,165 +1,171 @@
-//! Shrinking: the same violation from fewer faults, message faults, operations and hosts, and in less time.
+//! The shrinker, which reproduces a violation with fewer faults, message faults, operations and hosts, and a shorter
+//! run.
 //!
-//! It works on the *explicit form* of a failing run: schedule, script and message faults are lists, and leaving
-//! something out changes nothing else. The seed stays; everything else gets smaller as long as the check
-//! that failed still fails. Every candidate is a scenario that could have been written by hand, and is
-//! really run: the result carries the verdict and the digest of its own run.
+//! It operates on the *explicit form* of a failing run, in which the schedule, script and message faults are lists, so
+//! removing one element does not affect the others. The seed is fixed. Everything else is reduced as long as the same
+//! check still fails. Every candidate is a valid scenario and is executed, so the result carries the verdict and digest
+//! of its own run.
 //!
-//! * `oracle`: runs a candidate and says what failed.
-//! * `search`: tries candidates in parallel, within a budget; the result does not depend on how many run at once.
-//! * `ddmin`: leaves out parts of a list, large ones first.
-//! * `plain`, `time`, `hosts`: the reductions.
-//! * `leap`: draws for violations that depend on a race.
-//! * `necessity`: what would happen without each remaining part.
+//! * `oracle`: runs a candidate and reports which checks failed.
+//! * `search`: runs candidates in parallel within a budget. The result does not depend on the number of threads.
+//! * `ddmin`: removes chunks of a list, largest first.
+//! * `simplify`, `time`, `hosts`: the reductions.
+//! * `random_restart`: samples small scenarios, for violations that depend on a race.
+//! * `necessity`: determines whether each remaining fault is needed.
 
 mod ddmin;
 mod hosts;
-mod leap;
 mod necessity;
 mod oracle;
-mod plain;
+mod random_restart;
 mod search;
+mod simplify;
 #[cfg(test)]
 mod tests;
 mod time;
 
-pub use oracle::{Failed, Oracle, PANIC, Trial, names};
+pub use oracle::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 
 use crate::Scenario;
 use ddmin::ddmin;
 use schism_trace::rng;
 use search::{Search, explicit};
 
-/// The resources that shrinking may use.
+/// Resource limits for the shrinker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
-    /// How many candidates run at once; the result does not depend on it.
+pub struct ShrinkLimits {
+    /// The number of candidates to run in parallel. Does not affect the result.
     pub jobs: usize,
-    /// The budget, in simulated milliseconds over all candidates.
+    /// The total budget for all candidates, in simulated milliseconds.
     pub simulated_ms: u64,
 }
 
-/// How large a scenario in explicit form is.
+/// The size of a scenario in explicit form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Size {
-    /// Faults in the schedule.
+pub struct ScenarioSize {
+    /// The number of faults in the schedule.
     pub faults: usize,
-    /// Acts on single messages.
+    /// The number of message faults.
     pub message_faults: usize,
-    /// Operations in the script.
+    /// The number of operations in the script.
     pub operations: usize,
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// Clients.
+    /// The number of clients.
     pub clients: usize,
-    /// Keys.
+    /// The number of keys.
     pub keys: usize,
-    /// How long faults and clients go on, in simulated milliseconds.
+    /// The duration of the workload and faults, in simulated milliseconds.
     pub duration_ms: u64,
 }
 
-/// A shrunk run.
+/// The result of shrinking a failing run.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Shrunk {
+pub struct ShrinkResult {
     /// The smallest scenario found, in explicit form, with the verdict and the digest of its own run.
     pub scenario: Scenario,
-    /// How large the recorded run was.
-    pub before: Size,
-    /// How large it is now.
-    pub after: Size,
-    /// The evidence of the failure that shrinking kept, in a sentence, if there is any.
-    pub sentence: Option<String>,
-    /// What would happen without each remaining fault and act, and without the jitter.
-    pub necessity: Vec<Necessity>,
-    /// How many candidates were run.
+    /// The size of the original run.
+    pub before: ScenarioSize,
+    /// The size of the minimized run.
+    pub after: ScenarioSize,
+    /// A one-sentence explanation of the preserved failure, if there is one.
+    pub explanation: Option<String>,
+    /// The effect of removing each remaining fault, each message fault, and the jitter.
+    pub necessity: Vec<FaultNecessity>,
+    /// The number of candidates that were run.
     pub trials: u64,
-    /// Whether nothing more could be left out; if not, the budget ended first.
+    /// Whether no further reduction was possible. `false` if the budget ran out first.
     pub finished: bool,
 }
 
-/// What would happen without one thing.
+/// The result of rerunning a minimized scenario with one fault removed.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
-pub struct Necessity {
-    /// The fault or act in words.
-    pub what: String,
-    /// What the run without it shows.
-    pub without: String,
-    /// Whether the violation is gone without it.
+pub struct FaultNecessity {
+    /// A description of the removed fault.
+    pub description: String,
+    /// The verdict of the run without the fault.
+    pub verdict_without: String,
+    /// Whether removing the fault eliminates the violation.
     pub needed: bool,
 }
 
-/// The run does not fail in the given way, so there is nothing to shrink.
+/// The error returned when the run to be shrunk does not fail the given check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the run does not fail {kept}: it {verdict}")]
-pub struct NotReproduced {
-    /// The failure that was to be kept.
-    pub kept: String,
-    /// What the run shows instead.
+#[error("cannot reproduce the {check} failure: the run {verdict}")]
+pub struct NotReproducedError {
+    /// The name of the check that was expected to fail.
+    pub check: String,
+    /// The actual verdict.
     pub verdict: String,
 }
 
-impl Size {
-    /// The size of a scenario; without an explicit form it has no faults, message faults or operations.
-    pub fn of(scenario: &Scenario) -> Size {
+impl ScenarioSize {
+    /// Measures `scenario`. If it is not in explicit form, the counts of faults, message faults and operations are 0.
+    pub fn from_scenario(scenario: &Scenario) -> ScenarioSize {
         let explicit = scenario.explicit.as_ref();
-        Size {
+        ScenarioSize {
             faults: explicit.map_or(0, |explicit| explicit.schedule.len()),
             message_faults: explicit.and_then(|explicit| explicit.message_faults.as_ref()).map_or(0, Vec::len),
             operations: explicit.map_or(0, |explicit| explicit.script.len()),
-            nodes: hosts::nodes(scenario),
-            clients: hosts::clients(scenario),
+            nodes: hosts::node_count(scenario),
+            clients: hosts::client_count(scenario),
             keys: scenario.workload.keys as usize,
             duration_ms: scenario.timing.duration_ms,
         }
     }
 }
 
-/// Shrinks a recorded run; the failure called `kept` stays.
+/// Minimizes a recorded run while preserving the failure of the check named `check`.
 ///
 /// # Errors
-/// If the recorded run does not fail that way.
+/// Returns an error if the recorded run does not fail that check.
 ///
 /// # Panics
-/// If `recorded` is not in explicit form.
-pub fn shrink(recorded: &Scenario, kept: &str, oracle: &dyn Oracle, limits: &Limits) -> Result<Shrunk, NotReproduced> {
-    let mut search = Search::new(recorded, kept, oracle, limits)?;
-    let before = Size::of(search.best());
-    let title = format!("{kept} under {}, shrunk from a run of {}", explicit(recorded).system, recorded.name);
-    begin(&mut search, &title);
-    to_the_end(&mut search);
-    // If the budget is too small for a failure that rests on the script alone, one that the run's closing operations
-    // show is accepted.
-    if search.is_spent() && search.give_up_the_script() {
-        to_the_end(&mut search);
+/// Panics if `recorded` is not in explicit form.
+pub fn shrink(
+    recorded: &Scenario,
+    check: &str,
+    oracle: &dyn ShrinkOracle,
+    limits: &ShrinkLimits,
+) -> Result<ShrinkResult, NotReproducedError> {
+    let mut search = Search::new(recorded, check, oracle, limits)?;
+    let before = ScenarioSize::from_scenario(search.best());
+    let title = format!("{check} under {}, shrunk from a run of {}", explicit(recorded).system, recorded.name);
+    reduce_initially(&mut search, &title);
+    reduce_to_fixed_point(&mut search);
+    // If the budget is too small to find a failure that depends only on the script, accept one that the final
+    // operations of the run expose.
+    if search.is_exhausted() && search.allow_unscripted_evidence() {
+        reduce_to_fixed_point(&mut search);
     }
-    let finished = !search.is_spent();
+    let finished = !search.is_exhausted();
     if !finished {
-        drop_what_has_no_effect(&mut search);
+        remove_unnecessary_faults(&mut search);
     }
-    Ok(shrunk(search, before, kept, finished))
+    Ok(build_result(search, before, check, finished))
 }
 
-/// What [`shrink`] says of a run that it has shrunk `before`, from one of that size, without shrinking it once more.
+/// Rebuilds the result of [`shrink`] for an already minimized scenario. `before` is the size of the original run.
 ///
 /// # Errors
-/// If the run does not fail that way any more.
-pub fn again(
-    small: &Scenario,
-    before: Size,
-    kept: &str,
-    oracle: &dyn Oracle,
-    limits: &Limits,
-) -> Result<Shrunk, NotReproduced> {
-    Ok(shrunk(Search::new(small, kept, oracle, limits)?, before, kept, true))
+/// Returns an error if the scenario no longer fails `check`.
+pub fn recheck_minimized(
+    minimized: &Scenario,
+    before: ScenarioSize,
+    check: &str,
+    oracle: &dyn ShrinkOracle,
+    limits: &ShrinkLimits,
+) -> Result<ShrinkResult, NotReproducedError> {
+    Ok(build_result(Search::new(minimized, check, oracle, limits)?, before, check, true))
 }
 
-fn shrunk(mut search: Search<'_>, before: Size, kept: &str, finished: bool) -> Shrunk {
+fn build_result(mut search: Search<'_>, before: ScenarioSize, check: &str, finished: bool) -> ShrinkResult {
     let necessity = necessity::table(&mut search);
     let scenario = search.best().clone();
-    Shrunk {
+    ShrinkResult {
         before,
-        after: Size::of(&scenario),
-        sentence: search.trial().failure(kept).map(|failed| failed.sentence.clone()),
+        after: ScenarioSize::from_scenario(&scenario),
+        explanation: search.trial().failure(check).map(|failed| failed.sentence.clone()),
         necessity,
         trials: search.trials(),
         finished,
@@ -167,127 +173,133 @@ fn shrunk(mut search: Search<'_>, before: Size, kept: &str, finished: bool) -> S
     }
 }
 
-/// Leaves out what the violation does not need, one part after the other, if the budget ended before that was tried:
-/// readers take a fault in a shrunk run for a cause. Costs at most two runs for each remaining fault.
-fn drop_what_has_no_effect(search: &mut Search<'_>) {
+/// Removes unnecessary faults one at a time after the budget has run out, because readers assume that every fault in a
+/// minimized run is a cause. Costs at most two runs per remaining fault.
+fn remove_unnecessary_faults(search: &mut Search<'_>) {
     for _ in 0..2 {
         let faults = explicit(search.best()).schedule.len();
-        let before = search.taken();
-        // From the end, so that the indices of earlier ones stay valid.
+        let before = search.accepted_count();
+        // Iterate in reverse so that earlier indices stay valid.
         for at in (0..faults).rev() {
-            let without = plain::without_faults(search.best(), at, at + 1);
-            search.at_any_price(without);
+            let without = simplify::without_faults(search.best(), at, at + 1);
+            search.try_ignoring_budget(without);
         }
-        for without in [plain::without_message_faults, plain::without_jitter] {
+        for without in [simplify::without_message_faults, simplify::without_jitter] {
             let without = without(search.best());
-            search.at_any_price(without);
+            search.try_ignoring_budget(without);
         }
-        if search.taken() == before {
+        if search.accepted_count() == before {
             return;
         }
     }
 }
 
-/// Rounds of every reduction until nothing changes or the budget ends; coarse ones first, since fine reductions would
-/// cost too much while each run is still long.
-fn to_the_end(search: &mut Search<'_>) {
-    let mut grain = 8;
+/// Applies all reductions repeatedly until nothing changes or the budget runs out. Coarse reductions come first,
+/// because fine ones are too expensive while runs are long.
+fn reduce_to_fixed_point(search: &mut Search<'_>) {
+    let mut granularity = 8;
     loop {
-        let before = search.taken();
-        round(search, grain);
-        let changed = search.taken() != before;
-        if search.is_spent() || !changed && grain == usize::MAX {
+        let before = search.accepted_count();
+        reduce_once(search, granularity);
+        let changed = search.accepted_count() != before;
+        if search.is_exhausted() || !changed && granularity == usize::MAX {
             break;
         }
-        grain = grain.saturating_mul(if changed { 8 } else { usize::MAX });
+        granularity = granularity.saturating_mul(if changed { 8 } else { usize::MAX });
     }
 }
 
-/// Leaves out what no run looks at, and cuts the time short: together, since each trial is expensive here.
-fn begin(search: &mut Search<'_>, title: &str) {
-    let bare = plain::bare(search.best(), title);
+/// Removes unused fields and truncates the run in a single step, because trials are expensive at this stage.
+fn reduce_initially(search: &mut Search<'_>, title: &str) {
+    let bare = simplify::without_unused_fields(search.best(), title);
     // The expectations only decide whether liveness is required.
-    let unexpecting = Scenario { expect: Default::default(), ..bare.clone() };
+    let without_expectations = Scenario { expect: Default::default(), ..bare.clone() };
     let at_ms = search.trial().at_ns.map(|ns| ns / 1_000_000);
-    for base in [unexpecting, bare] {
-        let cuts = time::ends(base.timing.duration_ms, at_ms).into_iter().map(|end| time::cut(&base, end));
-        if search.first(cuts.chain([Some(base.clone())])).is_some() {
+    for base in [without_expectations, bare] {
+        let truncated =
+            time::candidate_end_times(base.timing.duration_ms, at_ms).into_iter().map(|end| time::truncate(&base, end));
+        if search.try_candidates(truncated.chain([Some(base.clone())])).is_some() {
             return;
         }
     }
 }
 
-/// More operations or message faults than this are too many for a person to read.
-const LARGE: usize = 8;
+/// The largest number of operations or message faults that is still easy to read.
+const MAX_READABLE_ITEMS: usize = 8;
 
-/// How often a leap is tried in a round.
-const LEAPS: u64 = 2;
+/// The number of random restarts per round.
+const RESTARTS_PER_ROUND: u64 = 2;
 
-/// One round of every reduction; lists are cut into up to `grain` parts.
-fn round(search: &mut Search<'_>, grain: usize) {
-    let size = |search: &Search<'_>| Size::of(search.best());
-    let finest = |items: usize| (items / grain).max(1);
+/// Applies every reduction once, splitting lists into at most `granularity` chunks.
+fn reduce_once(search: &mut Search<'_>, granularity: usize) {
+    let size = |search: &Search<'_>| ScenarioSize::from_scenario(search.best());
+    let finest = |items: usize| (items / granularity).max(1);
 
-    let calm = |base: &Scenario| plain::without_message_faults(&plain::without_jitter(base));
-    for without in [calm, plain::without_message_faults, plain::without_jitter, plain::without_faults_of_messages] {
+    let reliable_network = |base: &Scenario| simplify::without_message_faults(&simplify::without_jitter(base));
+    for without in [
+        reliable_network,
+        simplify::without_message_faults,
+        simplify::without_jitter,
+        simplify::without_scheduled_message_faults,
+    ] {
         let without = without(search.best());
-        search.first([Some(without)]);
+        search.try_candidates([Some(without)]);
     }
     ddmin(
         search,
         1,
         |scenario| explicit(scenario).schedule.len(),
-        |base, from, to| Some(plain::without_faults(base, from, to)),
+        |base, from, to| Some(simplify::without_faults(base, from, to)),
     );
-    let selections = plain::around_the_evidence(search.best(), &search.trial().evidence());
-    search.first(selections.into_iter().map(Some));
-    // A scenario that is still large after that depends on a race, or takes long to shrink.
-    for draw in 0..LEAPS {
-        if size(search).operations > LARGE || size(search).message_faults > LARGE {
+    let selections = simplify::related_operations(search.best(), &search.trial().certificate_operations());
+    search.try_candidates(selections.into_iter().map(Some));
+    // A scenario that is still large either depends on a race or is slow to shrink.
+    for restart in 0..RESTARTS_PER_ROUND {
+        if size(search).operations > MAX_READABLE_ITEMS || size(search).message_faults > MAX_READABLE_ITEMS {
             let base = search.best().clone();
-            search.first(leap::leaps(&base, rng::hash(grain as u64, &[draw])));
+            search.try_candidates(random_restart::candidates(&base, rng::hash(granularity as u64, &[restart])));
         }
     }
-    operations(search, finest(size(search).operations));
+    reduce_operations(search, finest(size(search).operations));
     let message_faults = finest(size(search).message_faults);
     ddmin(
         search,
         message_faults,
-        |scenario| Size::of(scenario).message_faults,
-        |base, from, to| Some(plain::without_some_message_faults(base, from, to)),
+        |scenario| ScenarioSize::from_scenario(scenario).message_faults,
+        |base, from, to| Some(simplify::without_message_fault_range(base, from, to)),
     );
-    cast(search);
-    moments(search, grain);
+    reduce_hosts_and_keys(search);
+    reduce_time(search, granularity);
 }
 
-/// Fewer and simpler operations.
-fn operations(search: &mut Search<'_>, finest: usize) {
+/// Removes and simplifies operations.
+fn reduce_operations(search: &mut Search<'_>, finest: usize) {
     ddmin(
         search,
         finest,
         |scenario| explicit(scenario).script.len(),
-        |base, from, to| Some(plain::without_operations(base, from, to)),
+        |base, from, to| Some(simplify::without_operations(base, from, to)),
     );
     if finest > 1 {
         return;
     }
-    // Those before this one have been tried, or are no cas any more.
+    // Operations before this index have been tried already or are no longer CAS operations.
     let mut at = 0;
     loop {
         let base = search.best().clone();
-        let simpler = (at..explicit(&base).script.len()).map(|at| plain::put_for_cas(&base, at));
-        match search.first(simpler) {
-            Some(place) => at += place,
+        let simpler = (at..explicit(&base).script.len()).map(|at| simplify::replace_cas_with_put(&base, at));
+        match search.try_candidates(simpler) {
+            Some(index) => at += index,
             None => return,
         }
     }
 }
 
-/// Fewer clients, sites, nodes and keys.
-fn cast(search: &mut Search<'_>) {
+/// Removes clients, sites, nodes and keys.
+fn reduce_hosts_and_keys(search: &mut Search<'_>) {
     let base = search.best().clone();
-    search.first([hosts::without_idle_clients(&base)]);
-    ddmin(search, 1, hosts::clients, hosts::without_clients);
+    search.try_candidates([hosts::without_idle_clients(&base)]);
+    ddmin(search, 1, hosts::client_count, hosts::without_clients);
     ddmin(
         search,
         1,
@@ -296,44 +308,48 @@ fn cast(search: &mut Search<'_>) {
             if to == from + 1 { hosts::without_site(base, from) } else { None }
         },
     );
-    ddmin(search, 1, hosts::nodes, hosts::without_nodes);
+    ddmin(search, 1, hosts::node_count, hosts::without_nodes);
     loop {
         let base = search.best().clone();
-        let clients = hosts::clients(&base);
-        let pairs = (0..clients).flat_map(|gone| (0..clients).map(move |into| (gone, into)));
-        // Many clients make too many pairs, and leaving operations out removes most clients anyway.
-        let merged = pairs.filter(|(gone, into)| gone != into && clients <= 6);
-        if search.first(merged.map(|(gone, into)| hosts::merged(&base, gone, into))).is_none() {
+        let clients = hosts::client_count(&base);
+        let pairs = (0..clients).flat_map(|removed| (0..clients).map(move |into| (removed, into)));
+        // With many clients there are too many pairs, and removing operations eliminates most clients anyway.
+        let merged = pairs.filter(|(removed, into)| removed != into && clients <= 6);
+        if search.try_candidates(merged.map(|(removed, into)| hosts::merge_clients(&base, removed, into))).is_none() {
             break;
         }
     }
     let base = search.best().clone();
-    search.first(plain::fewer_keys(&base).into_iter().map(Some));
+    search.try_candidates(simplify::fewer_keys(&base).into_iter().map(Some));
 }
 
-/// Less time, and fewer and rounder instants. Slices are at least a `grain`-th of the run.
-fn moments(search: &mut Search<'_>, grain: usize) {
+/// Shortens the run and its faults, and rounds times. Removed slices are at least `1 / granularity` of the run.
+fn reduce_time(search: &mut Search<'_>, granularity: usize) {
     const SLICE_MS: u64 = 50;
     let base = search.best().clone();
     let at_ms = search.trial().at_ns.map(|ns| ns / 1_000_000);
-    let cuts = time::ends(base.timing.duration_ms, at_ms);
-    search.first(cuts.into_iter().map(|end| time::cut(&base, end)));
+    let end_times = time::candidate_end_times(base.timing.duration_ms, at_ms);
+    search.try_candidates(end_times.into_iter().map(|end| time::truncate(&base, end)));
     let slices = |scenario: &Scenario| (scenario.timing.duration_ms / SLICE_MS) as usize;
-    let finest = (slices(search.best()) / grain).max(1);
+    let finest = (slices(search.best()) / granularity).max(1);
     ddmin(search, finest, slices, |base, from, to| time::excise(base, from as u64 * SLICE_MS, to as u64 * SLICE_MS));
     loop {
         let base = search.best().clone();
         let faults = 0..explicit(&base).schedule.len();
         let shorter = faults.flat_map(|fault| {
-            [time::plain(&base, fault), time::halved(&base, fault, false), time::halved(&base, fault, true)]
+            [
+                time::simplify_partition(&base, fault),
+                time::halve_fault(&base, fault, false),
+                time::halve_fault(&base, fault, true),
+            ]
         });
-        if search.first(shorter).is_none() {
+        if search.try_candidates(shorter).is_none() {
             break;
         }
     }
     let base = search.best().clone();
-    search.first([100, 10, 1].map(|ms| Some(time::rounded(&base, ms))));
+    search.try_candidates([100, 10, 1].map(|ms| Some(time::round_operations(&base, ms))));
     let base = search.best().clone();
     let units = [100, 10, base.timing.tick_ms];
-    search.first(units.map(|ms| Some(time::rounded_faults(&base, ms))));
+    search.try_candidates(units.map(|ms| Some(time::round_faults(&base, ms))));
 }

@@ -1,41 +1,45 @@
-//! What would happen without each remaining part.
+//! Necessity analysis: reruns the minimized scenario with each remaining fault removed.
 
 use super::search::{Search, explicit};
-use super::{Necessity, plain};
-use schism_sim::fault::words;
+use super::{FaultNecessity, simplify};
+use schism_sim::fault::format;
 
-/// More message faults than this share one row: a table of hundreds explains nothing.
-const MESSAGE_FAULTS: usize = 24;
+/// The maximum number of message faults that get a row each. Any more are combined into one row to keep the table
+/// readable.
+const MAX_MESSAGE_FAULT_ROWS: usize = 24;
 
-/// One row for each fault, each act, and the jitter.
-pub(super) fn table(search: &mut Search<'_>) -> Vec<Necessity> {
+/// Returns one row for each fault, each message fault, and the jitter.
+pub(super) fn table(search: &mut Search<'_>) -> Vec<FaultNecessity> {
     let base = search.best().clone();
-    let form = explicit(&base);
+    let run = explicit(&base);
     let mut rows = Vec::new();
-    for (index, fault) in form.schedule.iter().enumerate() {
-        rows.push((fault.to_string(), plain::without_faults(&base, index, index + 1)));
+    for (index, fault) in run.schedule.iter().enumerate() {
+        rows.push((fault.to_string(), simplify::without_faults(&base, index, index + 1)));
     }
     let topology = base.topology();
-    match form.message_faults.as_deref().unwrap_or_default() {
-        message_faults if message_faults.len() <= MESSAGE_FAULTS => {
+    match run.message_faults.as_deref().unwrap_or_default() {
+        message_faults if message_faults.len() <= MAX_MESSAGE_FAULT_ROWS => {
             for (index, message_fault) in message_faults.iter().enumerate() {
                 rows.push((
-                    words::message_fault(message_fault, &topology),
-                    plain::without_some_message_faults(&base, index, index + 1),
+                    format::format_message_fault(message_fault, &topology),
+                    simplify::without_message_fault_range(&base, index, index + 1),
                 ));
             }
         }
-        message_faults => rows.push((
-            format!("all {} faults of single messages", message_faults.len()),
-            plain::without_message_faults(&base),
-        )),
+        message_faults => {
+            rows.push((format!("all {} message faults", message_faults.len()), simplify::without_message_faults(&base)))
+        }
     }
     if base.messages.jitter_ms > 0 {
-        let what = format!("jitter of up to {} ms on every message", base.messages.jitter_ms);
-        rows.push((what, plain::without_jitter(&base)));
+        let description = format!("jitter of up to {} ms on every message", base.messages.jitter_ms);
+        rows.push((description, simplify::without_jitter(&base)));
     }
-    let (whats, candidates): (Vec<String>, Vec<_>) = rows.into_iter().unzip();
+    let (descriptions, candidates): (Vec<String>, Vec<_>) = rows.into_iter().unzip();
     let verdicts = search.verdicts(candidates);
-    let row = |(what, (without, fails)): (String, (String, bool))| Necessity { what, without, needed: !fails };
-    whats.into_iter().zip(verdicts).map(row).collect()
+    let row = |(description, (verdict_without, fails)): (String, (String, bool))| FaultNecessity {
+        description,
+        verdict_without,
+        needed: !fails,
+    };
+    descriptions.into_iter().zip(verdicts).map(row).collect()
 }

@@ -1,50 +1,49 @@
-//! The interface through which the shrinker learns whether a candidate fails.
+//! The interface that the shrinker uses to test candidates.
 
 use crate::Scenario;
 use schism_check::Violation;
 use serde::{Deserialize, Serialize};
 
-/// Runs a candidate. Shared between threads: candidates are tried in parallel.
-pub trait Oracle: Sync {
-    /// The result of the candidate, which is always a valid scenario in explicit form. The same candidate
-    /// must always give the same result.
-    fn run(&self, candidate: &Scenario) -> Trial;
+/// A runner of shrink candidates. Called from multiple threads concurrently.
+pub trait ShrinkOracle: Sync {
+    /// Runs `candidate`, which is always a valid scenario in explicit form. The result must be deterministic.
+    fn run(&self, candidate: &Scenario) -> TrialResult;
 }
 
-/// The result of one candidate.
+/// The result of running one shrink candidate.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Trial {
-    /// What went wrong, the strongest first. Empty: nothing.
-    pub failed: Vec<Failed>,
-    /// The same in a few words, for the necessity table: `passes`, `inconclusive: ...`, `split_brain`.
+pub struct TrialResult {
+    /// The failed checks, most severe first. Empty if none failed.
+    pub failed: Vec<FailedCheck>,
+    /// A short verdict for the necessity table, such as `passes`, `inconclusive: ...` or `split_brain`.
     pub verdict: String,
-    /// When the first violation was undeniable, in simulated nanoseconds, if that is known.
+    /// The time at which the first violation became certain, in simulated nanoseconds, if known.
     pub at_ns: Option<u64>,
-    /// What the trial cost, in simulated milliseconds, not in wall-clock time: what a shrinker finds within its
-    /// budget must not depend on how fast it ran.
+    /// The cost of the trial in simulated milliseconds. Simulated time is used so that the shrinker's result does not
+    /// depend on machine speed.
     pub simulated_ms: u64,
-    /// The run in explicit form, with the message faults and the verdict that it really had; `None` if it has none.
+    /// The run in explicit form, with its actual message faults and verdict, if available.
     pub explicit: Option<Scenario>,
 }
 
-/// One thing that went wrong in a run.
+/// A check that failed in a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failed {
-    /// The name of the failed check, or a made-up one such as [`PANIC`].
+pub struct FailedCheck {
+    /// The name of the check, or a pseudo-check such as [`PANIC_CHECK`].
     pub check: String,
-    /// The first evidence, in a sentence; may be empty.
+    /// A one-sentence explanation of the first violation. May be empty.
     pub sentence: String,
-    /// The ids of the operations that each certificate of this check rests on.
+    /// The operation IDs in each certificate for this check.
     pub operations: Vec<Vec<u32>>,
 }
 
-impl Failed {
-    /// What violations show, a failure for each check.
-    pub fn all(violations: &[Violation]) -> Vec<Failed> {
-        let mut failed = Vec::<Failed>::new();
+impl FailedCheck {
+    /// Groups `violations` by check.
+    pub fn from_violations(violations: &[Violation]) -> Vec<FailedCheck> {
+        let mut failed = Vec::<FailedCheck>::new();
         for Violation { check, certificate } in violations {
             let at = failed.iter().position(|known| known.check == check.name()).unwrap_or_else(|| {
-                failed.push(Failed::named(check.name(), certificate.sentence.clone()));
+                failed.push(FailedCheck::new(check.name(), certificate.sentence.clone()));
                 failed.len() - 1
             });
             failed[at].operations.push(certificate.operations.clone());
@@ -52,28 +51,28 @@ impl Failed {
         failed
     }
 
-    /// A failure without a certificate.
-    pub fn named(check: &str, sentence: impl Into<String>) -> Failed {
-        Failed { check: check.to_owned(), sentence: sentence.into(), operations: Vec::new() }
+    /// Creates a failure without a certificate.
+    pub fn new(check: &str, sentence: impl Into<String>) -> FailedCheck {
+        FailedCheck { check: check.to_owned(), sentence: sentence.into(), operations: Vec::new() }
     }
 }
 
-/// The name under which a panic fails.
-pub const PANIC: &str = "panic";
+/// The check name under which a panic is reported.
+pub const PANIC_CHECK: &str = "panic";
 
-/// The names of what failed, as people read them.
-pub fn names(failed: &[Failed]) -> String {
+/// Returns the names of the failed checks, separated by commas.
+pub fn join_check_names(failed: &[FailedCheck]) -> String {
     failed.iter().map(|failed| failed.check.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-impl Trial {
-    /// The failure of this name.
-    pub(super) fn failure(&self, check: &str) -> Option<&Failed> {
+impl TrialResult {
+    /// Returns the failure of the check named `check`, if any.
+    pub(super) fn failure(&self, check: &str) -> Option<&FailedCheck> {
         self.failed.iter().find(|failed| failed.check == check)
     }
 
-    /// The ids of the operations in the certificates: the first candidates for what the violation needs.
-    pub(super) fn evidence(&self) -> Vec<u32> {
+    /// Returns the IDs of the operations in the certificates, which are the most likely to be necessary.
+    pub(super) fn certificate_operations(&self) -> Vec<u32> {
         self.failed.iter().flat_map(|failed| failed.operations.iter().flatten().copied()).collect()
     }
 }
@@ -84,21 +83,21 @@ mod tests {
     use schism_check::{Certificate, CheckName};
 
     #[test]
-    fn a_check_is_one_failure_however_often_it_fails() {
+    fn violations_are_grouped_by_check() {
         let violation = |check, sentence: &str, operations: &[u32]| {
             let certificate =
                 Certificate { sentence: sentence.into(), operations: operations.into(), ..Certificate::default() };
             Violation { check, certificate }
         };
-        let failed = Failed::all(&[
+        let failed = FailedCheck::from_violations(&[
             violation(CheckName::LostWrite, "first", &[1, 2]),
             violation(CheckName::SplitBrain, "other", &[3]),
             violation(CheckName::LostWrite, "second", &[4]),
         ]);
-        assert_eq!(names(&failed), "lost_write, split_brain");
+        assert_eq!(join_check_names(&failed), "lost_write, split_brain");
         assert_eq!((&*failed[0].sentence, &*failed[0].operations), ("first", &[vec![1, 2], vec![4]][..]));
-        let trial = Trial { failed, ..Trial::default() };
-        assert_eq!(trial.evidence(), [1, 2, 4, 3]);
+        let trial = TrialResult { failed, ..TrialResult::default() };
+        assert_eq!(trial.certificate_operations(), [1, 2, 4, 3]);
         assert_eq!(trial.failure("split_brain").unwrap().operations, [[3]]);
     }
 }

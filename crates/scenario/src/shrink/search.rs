@@ -1,236 +1,253 @@
-//! The best scenario so far, and the search for a better one: candidates run in parallel, with the same result as
-//! one after the other.
+//! The search for a smaller failing scenario. Candidates run in parallel, with the same result as a sequential search.
 //!
-//! Of the candidates of a step the lowest-numbered one that still fails is taken, and only those up to it are
-//! charged to the budget. Results of later ones that ran in parallel are remembered, not charged: so neither the
-//! result nor the moment at which the budget ends depends on how many ran at once.
+//! Each step accepts the first candidate that still fails, and charges only the candidates up to it to the budget.
+//! Results of later candidates that ran in parallel are cached but not charged. The result, and the point at which the
+//! budget runs out, are therefore independent of the number of threads.
 
-use super::oracle::{Oracle, Trial};
-use super::{Limits, NotReproduced};
-use crate::{Explicit, Scenario};
+use super::oracle::{ShrinkOracle, TrialResult};
+use super::{NotReproducedError, ShrinkLimits};
+use crate::{ExplicitRun, Scenario};
 use schism_trace::rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of a search.
 pub(super) struct Search<'a> {
-    oracle: &'a dyn Oracle,
-    kept: &'a str,
-    /// Whether the failure must rest on the script alone.
-    scripted: bool,
-    limits: Limits,
+    oracle: &'a dyn ShrinkOracle,
+    check: &'a str,
+    /// Whether the failure must depend only on scripted operations.
+    requires_scripted_evidence: bool,
+    limits: ShrinkLimits,
     best: Scenario,
-    trial: Trial,
-    /// Results of other candidates, by the hash of their text.
-    known: BTreeMap<u64, Known>,
+    trial: TrialResult,
+    /// Results of other candidates, keyed by the hash of their serialized form.
+    cache: BTreeMap<u64, CachedTrial>,
     spent_ms: u64,
     trials: u64,
-    taken: u64,
+    accepted: u64,
 }
 
-struct Known {
-    trial: Trial,
-    paid: bool,
+struct CachedTrial {
+    trial: TrialResult,
+    is_charged: bool,
 }
 
 impl<'a> Search<'a> {
-    /// Runs the recorded scenario, and begins with the message faults that it really had.
+    /// Runs the recorded scenario and starts the search from its explicit form, including the message faults that
+    /// occurred.
     pub(super) fn new(
         recorded: &Scenario,
-        kept: &'a str,
-        oracle: &'a dyn Oracle,
-        limits: &Limits,
-    ) -> Result<Search<'a>, NotReproduced> {
+        check: &'a str,
+        oracle: &'a dyn ShrinkOracle,
+        limits: &ShrinkLimits,
+    ) -> Result<Search<'a>, NotReproducedError> {
         let trial = oracle.run(recorded);
-        if trial.failure(kept).is_none() {
-            return Err(NotReproduced { kept: kept.to_owned(), verdict: trial.verdict });
+        if trial.failure(check).is_none() {
+            return Err(NotReproducedError { check: check.to_owned(), verdict: trial.verdict });
         }
         let best = trial.explicit.clone().unwrap_or_else(|| recorded.clone());
         let spent_ms = trial.simulated_ms;
-        let scripted = rests_on_the_script(&trial, kept, recorded);
-        let known = BTreeMap::new();
-        Ok(Search { oracle, kept, scripted, limits: *limits, best, trial, known, spent_ms, trials: 1, taken: 0 })
+        let requires_scripted_evidence = has_scripted_evidence(&trial, check, recorded);
+        let cache = BTreeMap::new();
+        Ok(Search {
+            oracle,
+            check,
+            requires_scripted_evidence,
+            limits: *limits,
+            best,
+            trial,
+            cache,
+            spent_ms,
+            trials: 1,
+            accepted: 0,
+        })
     }
 
-    /// The smallest scenario so far that fails.
+    /// Returns the smallest failing scenario found so far.
     pub(super) fn best(&self) -> &Scenario {
         &self.best
     }
 
-    /// What its run showed.
-    pub(super) fn trial(&self) -> &Trial {
+    /// Returns the result of running the best scenario.
+    pub(super) fn trial(&self) -> &TrialResult {
         &self.trial
     }
 
-    /// How many candidates were charged to the budget.
+    /// Returns the number of candidates charged to the budget.
     pub(super) fn trials(&self) -> u64 {
         self.trials
     }
 
-    /// How many candidates became the best one: it tells whether something got smaller since.
-    pub(super) fn taken(&self) -> u64 {
-        self.taken
+    /// Returns the number of accepted candidates. Compare two values to detect progress.
+    pub(super) fn accepted_count(&self) -> u64 {
+        self.accepted
     }
 
-    /// Whether the budget has ended; half of it, as long as the failure must rest on the script.
-    pub(super) fn is_spent(&self) -> bool {
-        self.spent_ms >= self.limits.simulated_ms / if self.scripted { 2 } else { 1 }
+    /// Returns `true` if the budget is exhausted. Only half of it is available while scripted evidence is required.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.spent_ms >= self.limits.simulated_ms / if self.requires_scripted_evidence { 2 } else { 1 }
     }
 
-    /// Lets the failure rest on a run's closing operations too. Returns whether it had to rest on the script before.
-    pub(super) fn give_up_the_script(&mut self) -> bool {
-        std::mem::replace(&mut self.scripted, false)
+    /// Allows the failure to depend on the final operations of a run. Returns `true` if this was not allowed before.
+    pub(super) fn allow_unscripted_evidence(&mut self) -> bool {
+        std::mem::replace(&mut self.requires_scripted_evidence, false)
     }
 
-    /// Tries candidates in order until one fails as the recorded run did; it becomes the best, and its place
-    /// in the order is returned. `None` among the candidates is a place without one. Invalid scenarios, and those
-    /// that change nothing, are skipped without cost.
-    pub(super) fn first(&mut self, candidates: impl IntoIterator<Item = Option<Scenario>>) -> Option<usize> {
+    /// Tries `candidates` in order, accepts the first that reproduces the failure, and returns its index.
+    ///
+    /// `None` entries, invalid scenarios and candidates equal to the current best are skipped at no cost.
+    pub(super) fn try_candidates(&mut self, candidates: impl IntoIterator<Item = Option<Scenario>>) -> Option<usize> {
         let mut candidates = candidates.into_iter().enumerate();
         let jobs = self.limits.jobs.max(1);
         loop {
             let mut batch: Vec<(usize, Scenario, u64)> = Vec::new();
             while batch.len() < jobs {
-                let Some((place, candidate)) = candidates.next() else { break };
-                let sound = candidate.filter(|candidate| *candidate != self.best && candidate.check().is_ok());
-                if let Some(candidate) = sound {
-                    let key = key(&candidate);
-                    // A candidate that is known to pass needs no thread, and must not delay the others.
-                    if self.known.get(&key).is_some_and(|known| known.paid && !self.keeps(&known.trial, &candidate)) {
+                let Some((index, candidate)) = candidates.next() else { break };
+                let valid = candidate.filter(|candidate| *candidate != self.best && candidate.validate().is_ok());
+                if let Some(candidate) = valid {
+                    let key = cache_key(&candidate);
+                    // Skip candidates that are known to pass, so that they do not occupy a thread.
+                    if self
+                        .cache
+                        .get(&key)
+                        .is_some_and(|known| known.is_charged && !self.reproduces_failure(&known.trial, &candidate))
+                    {
                         continue;
                     }
-                    batch.push((place, candidate, key));
+                    batch.push((index, candidate, key));
                 }
             }
             if batch.is_empty() {
                 return None;
             }
-            if self.is_spent() {
+            if self.is_exhausted() {
                 return None;
             }
             self.run(&batch);
-            for (place, candidate, key) in batch {
-                if self.is_spent() {
+            for (index, candidate, key) in batch {
+                if self.is_exhausted() {
                     return None;
                 }
-                self.pay(key);
-                if self.take(candidate, key) {
-                    return Some(place);
+                self.charge(key);
+                if self.accept_if_failing(candidate, key) {
+                    return Some(index);
                 }
             }
         }
     }
 
-    /// Takes a candidate if it fails as the recorded run did, even if the budget has ended; callers try few of these.
-    pub(super) fn at_any_price(&mut self, candidate: Scenario) {
-        if candidate == self.best || candidate.check().is_err() {
+    /// Accepts `candidate` if it reproduces the failure, even if the budget is exhausted. Use sparingly.
+    pub(super) fn try_ignoring_budget(&mut self, candidate: Scenario) {
+        if candidate == self.best || candidate.validate().is_err() {
             return;
         }
-        let key = key(&candidate);
+        let key = cache_key(&candidate);
         self.run(&[(0, candidate.clone(), key)]);
-        self.pay(key);
-        self.take(candidate, key);
+        self.charge(key);
+        self.accept_if_failing(candidate, key);
     }
 
-    /// Makes a candidate that was run the best, if it fails as the recorded run did.
-    fn take(&mut self, candidate: Scenario, key: u64) -> bool {
-        if !self.known.get(&key).is_some_and(|known| self.keeps(&known.trial, &candidate)) {
+    /// Makes an already executed candidate the best one if it reproduces the failure.
+    fn accept_if_failing(&mut self, candidate: Scenario, key: u64) -> bool {
+        if !self.cache.get(&key).is_some_and(|known| self.reproduces_failure(&known.trial, &candidate)) {
             return false;
         }
-        let known = self.known.remove(&key).expect("it was just found");
+        let known = self.cache.remove(&key).expect("the cache entry was checked above");
         self.best = known.trial.explicit.clone().unwrap_or(candidate);
         self.trial = known.trial;
-        self.taken += 1;
+        self.accepted += 1;
         true
     }
 
-    /// The result of each candidate, even when the budget has ended; callers try few of these.
+    /// Returns each candidate's verdict and whether it reproduces the failure, even if the budget is exhausted. Use
+    /// sparingly.
     pub(super) fn verdicts(&mut self, candidates: Vec<Scenario>) -> Vec<(String, bool)> {
         let candidates: Vec<_> = candidates
             .into_iter()
-            .map(|candidate| (0, key(&candidate), candidate))
+            .map(|candidate| (0, cache_key(&candidate), candidate))
             .map(|(a, k, c)| (a, c, k))
             .collect();
         let jobs = self.limits.jobs.max(1);
         candidates.chunks(jobs).for_each(|batch| self.run(batch));
         let verdict = |search: &mut Self, candidate: &Scenario, key: u64| {
-            search.pay(key);
-            let trial = &search.known[&key].trial;
-            (trial.verdict.clone(), search.keeps(trial, candidate))
+            search.charge(key);
+            let trial = &search.cache[&key].trial;
+            (trial.verdict.clone(), search.reproduces_failure(trial, candidate))
         };
         candidates.iter().map(|(_, candidate, key)| verdict(self, candidate, *key)).collect()
     }
 
-    /// Whether a candidate fails as the recorded run did. Every run closes with operations that are not in the
-    /// script, which may show the damage as well. But if the recorded evidence is in the script, it must stay there:
-    /// a violation that a person can see in the script is easier to understand.
-    fn keeps(&self, trial: &Trial, candidate: &Scenario) -> bool {
-        if self.scripted {
-            rests_on_the_script(trial, self.kept, candidate)
+    /// Returns `true` if a candidate reproduces the failure.
+    ///
+    /// Every run ends with unscripted operations that can also expose the failure. If the original evidence is in the
+    /// script, it must stay there, because such a violation is easier to understand.
+    fn reproduces_failure(&self, trial: &TrialResult, candidate: &Scenario) -> bool {
+        if self.requires_scripted_evidence {
+            has_scripted_evidence(trial, self.check, candidate)
         } else {
-            trial.failure(self.kept).is_some()
+            trial.failure(self.check).is_some()
         }
     }
 
-    fn pay(&mut self, key: u64) {
-        let known = self.known.get_mut(&key).expect("a batch was run before it is paid for");
-        if !std::mem::replace(&mut known.paid, true) {
+    fn charge(&mut self, key: u64) {
+        let known = self.cache.get_mut(&key).expect("a candidate should be run before it is charged");
+        if !std::mem::replace(&mut known.is_charged, true) {
             self.spent_ms = self.spent_ms.saturating_add(known.trial.simulated_ms);
             self.trials += 1;
         }
     }
 
-    /// Runs the candidates of a batch without a known result, each on a thread of its own.
+    /// Runs the uncached candidates of a batch, each on its own thread.
     fn run(&mut self, batch: &[(usize, Scenario, u64)]) {
-        let unknown: Vec<_> = batch.iter().filter(|(_, _, key)| !self.known.contains_key(key)).collect();
-        let (oracle, kept) = (self.oracle, self.kept);
-        let trials: Vec<(u64, Trial)> = match unknown.as_slice() {
+        let unknown: Vec<_> = batch.iter().filter(|(_, _, key)| !self.cache.contains_key(key)).collect();
+        let (oracle, check) = (self.oracle, self.check);
+        let trials: Vec<(u64, TrialResult)> = match unknown.as_slice() {
             [(_, candidate, key)] => vec![(*key, oracle.run(candidate))],
             several => std::thread::scope(|scope| {
                 let running: Vec<_> = several
                     .iter()
                     .map(|(_, candidate, key)| (*key, scope.spawn(move || oracle.run(candidate))))
                     .collect();
-                let join = |(key, thread): (u64, std::thread::ScopedJoinHandle<'_, Trial>)| {
-                    (key, thread.join().expect("an oracle does not panic"))
+                let join = |(key, thread): (u64, std::thread::ScopedJoinHandle<'_, TrialResult>)| {
+                    (key, thread.join().expect("the oracle should not panic"))
                 };
                 running.into_iter().map(join).collect()
             }),
         };
         for (key, mut trial) in trials {
-            if trial.failure(kept).is_none() {
-                // Only its verdict will be needed, and a script is large.
+            if trial.failure(check).is_none() {
+                // Only the verdict is needed, and the script is large.
                 trial.explicit = None;
             }
-            self.known.insert(key, Known { trial, paid: false });
+            self.cache.insert(key, CachedTrial { trial, is_charged: false });
         }
     }
 }
 
-/// The explicit form of a scenario that has one, as all do here.
-pub(super) fn explicit(scenario: &Scenario) -> &Explicit {
-    scenario.explicit.as_ref().expect("a shrinker works on explicit forms")
+/// Returns the explicit run of `scenario`. Panics if there is none.
+pub(super) fn explicit(scenario: &Scenario) -> &ExplicitRun {
+    scenario.explicit.as_ref().expect("the shrinker requires a scenario in explicit form")
 }
 
-/// The scenario with its explicit form changed.
-pub(super) fn with_explicit(scenario: &Scenario, change: impl FnOnce(&mut Explicit)) -> Scenario {
+/// Returns a copy of `scenario` with `change` applied to its explicit run.
+pub(super) fn with_explicit(scenario: &Scenario, change: impl FnOnce(&mut ExplicitRun)) -> Scenario {
     let mut scenario = scenario.clone();
-    change(scenario.explicit.as_mut().expect("a shrinker works on explicit forms"));
+    change(scenario.explicit.as_mut().expect("the shrinker requires a scenario in explicit form"));
     scenario
 }
 
-/// Whether some certificate of the failure rests on operations of the script alone.
-fn rests_on_the_script(trial: &Trial, kept: &str, scenario: &Scenario) -> bool {
+/// Returns `true` if some certificate of the failure refers only to scripted operations.
+fn has_scripted_evidence(trial: &TrialResult, check: &str, scenario: &Scenario) -> bool {
     let script: BTreeSet<u32> = explicit(scenario).script.iter().map(|op| op.id).collect();
     let is_scripted = |operations: &Vec<u32>| !operations.is_empty() && operations.iter().all(|id| script.contains(id));
-    trial.failure(kept).is_some_and(|failed| failed.operations.iter().any(is_scripted))
+    trial.failure(check).is_some_and(|failed| failed.operations.iter().any(is_scripted))
 }
 
-fn key(scenario: &Scenario) -> u64 {
-    // The verdict that a candidate carries is that of another run, so it is no part of the candidate's identity.
+fn cache_key(scenario: &Scenario) -> u64 {
+    // Exclude the verdict, which the candidate inherited from another run.
     let text = serde_json::to_string(&(
         (&scenario.sites, &scenario.latency, &scenario.timing, &scenario.workload, &scenario.messages),
         (&scenario.expect, &scenario.nemesis),
         scenario.explicit.as_ref().map(|explicit| (&explicit.schedule, &explicit.script, &explicit.message_faults)),
     ));
-    rng::hash_bytes(0, text.expect("a scenario is plain data").as_bytes())
+    rng::hash_bytes(0, text.expect("a scenario should serialize to JSON").as_bytes())
 }

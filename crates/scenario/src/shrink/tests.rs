@@ -1,10 +1,10 @@
-//! Tests with oracles that simulate nothing: what a failure needs is known, so what shrinking leaves can be checked.
+//! Shrinker tests with fake oracles. Each failure condition is known, so the minimized result can be checked exactly.
 
 use super::search::with_explicit;
 use super::*;
-use crate::{Between, Explicit, Recorded, ScriptedOp, Site, materialise};
-use schism_sim::fault::chaos::{Chaos, MessageFault, MessageFaultKind, Place};
-use schism_sim::fault::kinds::{Kill, MajoritiesRing, Messages, OneWay, Partition};
+use crate::{ExplicitRun, RecordedVerdict, ScriptedOp, Site, SitePairLatency, materialize};
+use schism_sim::fault::kinds::{Crash, MajoritiesRing, Messages, OneWay, Partition};
+use schism_sim::fault::message_chaos::{MessageChaos, MessageFault, MessageFaultKind, MessageKey};
 use schism_sim::fault::model::{Fault, FaultKind, Target};
 use schism_trace::digest::Digest;
 use schism_trace::kv::{Key, Op};
@@ -13,17 +13,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 mod path;
 
-/// Fails where the function says so; every candidate must be one that could have been written by hand.
-struct Fake<F>(F);
+/// An oracle that fails when the predicate holds, and panics on an invalid candidate.
+struct FakeOracle<F>(F);
 
-impl<F: Fn(&Scenario) -> bool + Sync> Oracle for Fake<F> {
-    fn run(&self, candidate: &Scenario) -> Trial {
-        if let Err(error) = candidate.check() {
-            panic!("an invalid candidate was run: {}", error.plain());
+impl<F: Fn(&Scenario) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        if let Err(error) = candidate.validate() {
+            panic!("an invalid candidate was run: {}", error.to_plain_text());
         }
         let fails = (self.0)(candidate);
-        Trial {
-            failed: fails.then(|| Failed::named("broken", "")).into_iter().collect(),
+        TrialResult {
+            failed: fails.then(|| FailedCheck::new("broken", "")).into_iter().collect(),
             verdict: if fails { "broken" } else { "passes" }.to_owned(),
             at_ns: Some(20_000_000_000),
             simulated_ms: candidate.timing.duration_ms,
@@ -32,24 +32,24 @@ impl<F: Fn(&Scenario) -> bool + Sync> Oracle for Fake<F> {
     }
 }
 
-const LIMITS: Limits = Limits { jobs: 1, simulated_ms: u64::MAX };
+const LIMITS: ShrinkLimits = ShrinkLimits { jobs: 1, simulated_ms: u64::MAX };
 
-/// A minute of chaos in explicit form, with a small script, and an act on every tenth message of a link.
+/// Returns one minute of `chaos` in explicit form, with a small script and a fault on every tenth message of one link.
 fn recorded(seed: u64) -> Scenario {
     let mut scenario = Scenario::parse("chaos", include_str!("../../../../sims/chaos.toml")).unwrap();
     scenario.workload.operations = 200;
-    let made = materialise(&scenario, seed);
+    let materialized = materialize(&scenario, seed);
     let message_fault = |n: u64| {
-        let place = Place { from: HostId(1), to: HostId(5), kind: MessageKind::AppendEntries, n: n * 10 };
-        MessageFault { place, what: MessageFaultKind::Delay, us: 500 }
+        let index = MessageKey { from: HostId(1), to: HostId(5), kind: MessageKind::AppendEntries, n: n * 10 };
+        MessageFault { key: index, action: MessageFaultKind::Delay, us: 500 }
     };
-    scenario.explicit = Some(Explicit {
+    scenario.explicit = Some(ExplicitRun {
         seed,
         system: "raft".into(),
-        schedule: made.schedule.faults,
-        script: made.script,
+        schedule: materialized.schedule.faults,
+        script: materialized.script,
         message_faults: Some((0..30).map(message_fault).collect()),
-        verdict: Recorded { verdict: "violation".into(), checks: vec!["broken".into()], digest: Digest(0) },
+        verdict: RecordedVerdict { verdict: "violation".into(), checks: vec!["broken".into()], digest: Digest(0) },
     });
     scenario
 }
@@ -63,91 +63,91 @@ fn has_operation(scenario: &Scenario, id: u32) -> bool {
 }
 
 #[test]
-fn exactly_what_is_needed_is_left() {
+fn shrinking_keeps_exactly_the_necessary_elements() {
     let recorded = recorded(3);
-    let form = explicit(&recorded);
-    let (one, other) = (form.schedule[1].kind.clone(), form.schedule[4].kind.clone());
-    let op = form.script[50].id;
+    let run = explicit(&recorded);
+    let (first, second) = (run.schedule[1].kind.clone(), run.schedule[4].kind.clone());
+    let op = run.script[50].id;
     let delayed = |scenario: &Scenario| {
-        explicit(scenario).message_faults.iter().flatten().any(|message_fault| message_fault.place.n == 70)
+        explicit(scenario).message_faults.iter().flatten().any(|message_fault| message_fault.key.n == 70)
     };
-    let oracle = Fake(|scenario: &Scenario| {
-        has_kind(scenario, &one) && has_kind(scenario, &other) && has_operation(scenario, op) && delayed(scenario)
+    let oracle = FakeOracle(|scenario: &Scenario| {
+        has_kind(scenario, &first) && has_kind(scenario, &second) && has_operation(scenario, op) && delayed(scenario)
     });
     let shrunk = shrink(&recorded, "broken", &oracle, &LIMITS).unwrap();
     assert!(shrunk.finished);
-    let Size { faults, message_faults, operations, clients, keys, .. } = shrunk.after;
-    let kinds = if one.name() == other.name() { 1 } else { 2 };
+    let ScenarioSize { faults, message_faults, operations, clients, keys, .. } = shrunk.after;
+    let kinds = if first.name() == second.name() { 1 } else { 2 };
     assert_eq!((faults, message_faults, operations, clients, keys), (kinds, 1, 1, 1, 1), "{:?}", shrunk.scenario);
     assert_eq!(shrunk.before.operations, 200);
-    assert!(shrunk.necessity.iter().all(|row| row.needed && row.without == "passes"), "{:?}", shrunk.necessity);
-    assert_eq!(shrunk.necessity.len(), kinds + 1, "jitter is gone, faults and message faults have a row each");
-    assert_eq!(explicit(&shrunk.scenario).seed, 3, "the seed stays");
+    assert!(shrunk.necessity.iter().all(|row| row.needed && row.verdict_without == "passes"), "{:?}", shrunk.necessity);
+    assert_eq!(shrunk.necessity.len(), kinds + 1, "expected one row per fault and message fault, and none for jitter");
+    assert_eq!(explicit(&shrunk.scenario).seed, 3, "the seed should be unchanged");
     assert!(shrunk.scenario.expect.is_empty() && shrunk.scenario.nemesis.is_none());
-    // What was written can be read.
+    // The result round-trips through TOML.
     let text = shrunk.scenario.to_toml();
     assert_eq!(Scenario::parse("shrunk.toml", &text).unwrap(), shrunk.scenario);
 }
 
 #[test]
-fn a_fault_without_effect_is_not_left_where_the_budget_ends() {
+fn unnecessary_faults_are_removed_when_budget_runs_out() {
     let recorded = recorded(3);
-    let form = explicit(&recorded);
-    let (kind, op) = (form.schedule[4].kind.clone(), form.script[50].id);
-    let oracle = Fake(|scenario: &Scenario| has_kind(scenario, &kind) && has_operation(scenario, op));
-    // Two runs of the whole: too little for anything.
-    let limits = Limits { jobs: 1, simulated_ms: 2 * recorded.timing.duration_ms };
+    let run = explicit(&recorded);
+    let (kind, op) = (run.schedule[4].kind.clone(), run.script[50].id);
+    let oracle = FakeOracle(|scenario: &Scenario| has_kind(scenario, &kind) && has_operation(scenario, op));
+    // A budget of two full runs is too small for any reduction.
+    let limits = ShrinkLimits { jobs: 1, simulated_ms: 2 * recorded.timing.duration_ms };
     let shrunk = shrink(&recorded, "broken", &oracle, &limits).unwrap();
     assert!(!shrunk.finished && shrunk.after.operations > 1, "{:?}", shrunk.after);
     assert_eq!((shrunk.before.faults > 1, shrunk.after.faults, shrunk.after.message_faults), (true, 1, 0));
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
 }
 
-/// An oracle whose failure needs a few parts, drawn from a number: faults, operations, nodes, some length.
-fn whimsical(seed: u64) -> impl Fn(&Scenario) -> bool + Sync {
+/// Returns a failure condition, derived from `seed`, that needs some faults, operations, nodes and a minimum duration.
+fn random_condition(seed: u64) -> impl Fn(&Scenario) -> bool + Sync {
     move |scenario: &Scenario| {
-        let ask = |question: u64, bound: u64| rng::below(rng::hash(seed, &[question]), bound);
-        let size = Size::of(scenario);
-        let needs_operation =
-            |question| seed.is_multiple_of(3) || has_operation(scenario, 1 + ask(question, 60) as u32);
-        size.faults as u64 >= ask(1, 4)
-            && size.nodes as u64 > ask(2, 5)
-            && size.clients as u64 > ask(3, 3)
-            && size.duration_ms >= ask(4, 9000)
-            && size.message_faults as u64 >= ask(5, 3)
+        let choose = |salt: u64, bound: u64| rng::scale_below(rng::hash(seed, &[salt]), bound);
+        let size = ScenarioSize::from_scenario(scenario);
+        let needs_operation = |salt| seed.is_multiple_of(3) || has_operation(scenario, 1 + choose(salt, 60) as u32);
+        size.faults as u64 >= choose(1, 4)
+            && size.nodes as u64 > choose(2, 5)
+            && size.clients as u64 > choose(3, 3)
+            && size.duration_ms >= choose(4, 9000)
+            && size.message_faults as u64 >= choose(5, 3)
             && needs_operation(6)
             && needs_operation(7)
     }
 }
 
 #[test]
-fn whatever_matters_candidates_are_valid_and_the_result_fails_and_is_minimal() {
+fn result_is_valid_failing_and_minimal_for_random_conditions() {
     for seed in 0..6 {
-        let fails = whimsical(seed);
-        let shrunk = shrink(&recorded(seed), "broken", &Fake(&fails), &LIMITS).unwrap();
-        let left = &shrunk.scenario;
-        assert!(shrunk.finished && fails(left), "seed {seed}: {:?}", shrunk.after);
+        let fails = random_condition(seed);
+        let shrunk = shrink(&recorded(seed), "broken", &FakeOracle(&fails), &LIMITS).unwrap();
+        let minimized = &shrunk.scenario;
+        assert!(shrunk.finished && fails(minimized), "seed {seed}: {:?}", shrunk.after);
         for fault in 0..shrunk.after.faults {
-            assert!(!fails(&plain::without_faults(left, fault, fault + 1)), "seed {seed}: fault {fault}");
+            assert!(!fails(&simplify::without_faults(minimized, fault, fault + 1)), "seed {seed}: fault {fault}");
         }
         for op in 0..shrunk.after.operations {
-            assert!(!fails(&plain::without_operations(left, op, op + 1)), "seed {seed}: operation {op}");
+            assert!(!fails(&simplify::without_operations(minimized, op, op + 1)), "seed {seed}: operation {op}");
         }
         for node in 0..shrunk.after.nodes {
-            let fewer = hosts::without_nodes(left, node, node + 1).filter(|fewer| fewer.check().is_ok());
+            let fewer = hosts::without_nodes(minimized, node, node + 1).filter(|fewer| fewer.validate().is_ok());
             assert!(!fewer.is_some_and(|fewer| fails(&fewer)), "seed {seed}: node {node}");
         }
     }
 }
 
 #[test]
-fn how_many_run_at_once_changes_nothing() {
+fn result_is_independent_of_job_count() {
     for seed in 0..3 {
         let shrunk = |jobs, simulated_ms| {
-            shrink(&recorded(seed), "broken", &Fake(whimsical(seed)), &Limits { jobs, simulated_ms }).unwrap()
+            shrink(&recorded(seed), "broken", &FakeOracle(random_condition(seed)), &ShrinkLimits { jobs, simulated_ms })
+                .unwrap()
         };
         assert_eq!(shrunk(1, u64::MAX), shrunk(4, u64::MAX));
-        // Nor where the budget ends in the middle of it.
+        // This also holds if the budget runs out partway.
         let (one, four) = (shrunk(1, 2_000_000), shrunk(4, 2_000_000));
         assert_eq!(one.scenario, four.scenario);
         assert_eq!((one.trials, one.finished), (four.trials, four.finished));
@@ -155,78 +155,79 @@ fn how_many_run_at_once_changes_nothing() {
 }
 
 #[test]
-fn a_spent_budget_leaves_something_that_fails() {
+fn result_still_fails_when_budget_runs_out() {
     let cost = AtomicU64::new(0);
-    let fails = whimsical(4);
-    let oracle = Fake(|scenario: &Scenario| {
+    let fails = random_condition(4);
+    let oracle = FakeOracle(|scenario: &Scenario| {
         cost.fetch_add(scenario.timing.duration_ms, Ordering::Relaxed);
         fails(scenario)
     });
-    let shrunk = shrink(&recorded(4), "broken", &oracle, &Limits { jobs: 1, simulated_ms: 100_000 }).unwrap();
+    let shrunk = shrink(&recorded(4), "broken", &oracle, &ShrinkLimits { jobs: 1, simulated_ms: 100_000 }).unwrap();
     assert!(!shrunk.finished && fails(&shrunk.scenario));
-    // The table of what is needed is made in any case: a trial for each thing that is left.
+    // The necessity table is always built, at one trial per remaining element.
     let table = shrunk.after.duration_ms * shrunk.necessity.len() as u64;
-    // And parts without effect are left out in any case: at most two passes over faults, message faults and jitter.
+    // Unnecessary elements are always removed, in at most two passes over faults, message faults and jitter.
     let leftovers = shrunk.after.duration_ms * 2 * (shrunk.before.faults as u64 + 2);
     assert!(cost.into_inner() <= 160_000 + table + leftovers);
 }
 
 #[test]
-fn a_run_that_does_not_fail_so_is_refused() {
-    let error = shrink(&recorded(1), "broken", &Fake(|_: &Scenario| false), &LIMITS).unwrap_err();
-    assert_eq!(error.to_string(), "the run does not fail broken: it passes");
-    assert!(shrink(&recorded(1), "split_brain", &Fake(|_: &Scenario| true), &LIMITS).is_err());
+fn run_without_the_given_failure_is_rejected() {
+    let error = shrink(&recorded(1), "broken", &FakeOracle(|_: &Scenario| false), &LIMITS).unwrap_err();
+    assert_eq!(error.to_string(), "cannot reproduce the broken failure: the run passes");
+    assert!(shrink(&recorded(1), "split_brain", &FakeOracle(|_: &Scenario| true), &LIMITS).is_err());
 }
 
 #[test]
-fn a_panic_is_shrunk_though_it_leaves_no_run_behind() {
+fn panic_is_shrunk_without_an_explicit_run() {
     struct Panics;
-    impl Oracle for Panics {
-        fn run(&self, candidate: &Scenario) -> Trial {
+    impl ShrinkOracle for Panics {
+        fn run(&self, candidate: &Scenario) -> TrialResult {
             let panics = has_operation(candidate, 5);
-            let failed = panics.then(|| Failed::named(PANIC, "")).into_iter().collect();
-            Trial { failed, verdict: "panics".into(), simulated_ms: 1, ..Trial::default() }
+            let failed = panics.then(|| FailedCheck::new(PANIC_CHECK, "")).into_iter().collect();
+            TrialResult { failed, verdict: "panics".into(), simulated_ms: 1, ..TrialResult::default() }
         }
     }
     let recorded = with_explicit(&recorded(1), |explicit| explicit.message_faults = None);
-    let shrunk = shrink(&recorded, PANIC, &Panics, &LIMITS).unwrap();
-    let Size { faults, message_faults, operations, nodes, .. } = shrunk.after;
+    let shrunk = shrink(&recorded, PANIC_CHECK, &Panics, &LIMITS).unwrap();
+    let ScenarioSize { faults, message_faults, operations, nodes, .. } = shrunk.after;
     assert_eq!((faults, message_faults, operations, nodes), (0, 0, 1, 1));
-    assert_eq!(shrunk.scenario.messages, Default::default(), "no message fault is left to a hash either");
+    assert_eq!(shrunk.scenario.messages, Default::default(), "hash-derived message faults should also be removed");
 }
 
 #[test]
-fn of_two_successes_the_first_is_taken_and_only_its_cost_counted() {
+fn first_failing_candidate_is_accepted_and_later_ones_are_not_charged() {
     let recorded = recorded(2);
-    let oracle = Fake(|scenario: &Scenario| Size::of(scenario).operations != 190);
+    let oracle = FakeOracle(|scenario: &Scenario| ScenarioSize::from_scenario(scenario).operations != 190);
     for jobs in [1, 3] {
-        let limits = Limits { jobs, ..LIMITS };
+        let limits = ShrinkLimits { jobs, ..LIMITS };
         let mut search = Search::new(&recorded, "broken", &oracle, &limits).unwrap();
-        let without = |count| Some(plain::without_operations(&recorded, 0, count));
-        assert_eq!(search.first([None, without(10), without(20), without(30)]), Some(2));
-        assert_eq!((Size::of(search.best()).operations, search.trials()), (180, 3));
+        let without = |count| Some(simplify::without_operations(&recorded, 0, count));
+        assert_eq!(search.try_candidates([None, without(10), without(20), without(30)]), Some(2));
+        assert_eq!((ScenarioSize::from_scenario(search.best()).operations, search.trials()), (180, 3));
     }
 }
 
 #[test]
-fn what_is_needed_in_pairs_is_found_by_delta_debugging() {
+fn ddmin_finds_jointly_necessary_operations() {
     let recorded = recorded(2);
     let needed = [7, 8, 150];
-    let oracle = Fake(|scenario: &Scenario| needed.iter().all(|id| has_operation(scenario, *id)));
+    let oracle = FakeOracle(|scenario: &Scenario| needed.iter().all(|id| has_operation(scenario, *id)));
     let mut search = Search::new(&recorded, "broken", &oracle, &LIMITS).unwrap();
     ddmin(
         &mut search,
         1,
         |scenario| explicit(scenario).script.len(),
-        |base, from, to| Some(plain::without_operations(base, from, to)),
+        |base, from, to| Some(simplify::without_operations(base, from, to)),
     );
-    assert!(search.taken() > 0);
+    assert!(search.accepted_count() > 0);
     let ids: Vec<u32> = explicit(search.best()).script.iter().map(|op| op.id).collect();
     assert_eq!(ids, needed);
     assert!(search.trials() < 100, "{} trials for 3 of 200", search.trials());
 }
 
-/// East (3 nodes, 2 clients) and west (2 nodes, 1 client): hosts 1 to 5, then the clients' 6 and 7.
+/// Returns a scenario with sites east (3 nodes, 2 clients) and west (2 nodes, 1 client). Hosts 1 to 5 are nodes, and 6
+/// and 7 are client hosts.
 fn two_sites() -> Scenario {
     let mut scenario = recorded(1);
     scenario.sites[0].clients = 2;
@@ -235,13 +236,13 @@ fn two_sites() -> Scenario {
     let fault = |at_ms, kind| Fault { at_ms, for_ms: Some(500), kind, when: None };
     let op = |id, client, at_us, op| ScriptedOp { id, client, at_us, op, fixed_expectation: false };
     let message_fault = |from, to| {
-        let place = Place { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
-        MessageFault { place, what: MessageFaultKind::Lose, us: 0 }
+        let index = MessageKey { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
+        MessageFault { key: index, action: MessageFaultKind::Lose, us: 0 }
     };
     with_explicit(&scenario, |explicit| {
         explicit.schedule = vec![
             fault(1000, Partition { groups: vec![group(&["n2", "n4"]), group(&["n5"])] }.into()),
-            fault(2000, Kill { target: Target("n2".into()) }.into()),
+            fault(2000, Crash { target: Target("n2".into()) }.into()),
             fault(3000, OneWay { from: group(&["west"]), to: group(&["east.clients"]) }.into()),
             fault(4000, MajoritiesRing { order: group(&["n5", "n4", "n3", "n2", "n1"]) }.into()),
         ];
@@ -255,115 +256,119 @@ fn two_sites() -> Scenario {
     })
 }
 
-fn told(scenario: &Scenario) -> Vec<String> {
-    scenario.check().unwrap();
+fn fault_descriptions(scenario: &Scenario) -> Vec<String> {
+    scenario.validate().unwrap();
     explicit(scenario).schedule.iter().map(|fault| fault.kind.to_string()).collect()
 }
 
 fn message_faults(scenario: &Scenario) -> Vec<(u16, u16)> {
     let message_faults = explicit(scenario).message_faults.as_deref().unwrap();
-    message_faults.iter().map(|message_fault| (message_fault.place.from.0, message_fault.place.to.0)).collect()
+    message_faults.iter().map(|message_fault| (message_fault.key.from.0, message_fault.key.to.0)).collect()
 }
 
 #[test]
-fn whoever_stays_is_renamed_everywhere() {
+fn remaining_hosts_are_renumbered_everywhere() {
     let base = two_sites();
     let fewer = hosts::without_nodes(&base, 1, 2).unwrap();
     assert_eq!(
-        told(&fewer),
-        ["partition n3 | n4", "one-way cut west -> east.clients", "ring of majorities n4, n3, n2, n1"]
+        fault_descriptions(&fewer),
+        ["partition n3 | n4", "one-way partition west -> east.clients", "ring of majorities n4, n3, n2, n1"]
     );
     assert_eq!(message_faults(&fewer), [(2, 4), (5, 1), (6, 3)]);
 
     let west_alone = hosts::without_site(&base, 0).unwrap();
-    assert_eq!(told(&west_alone), ["partition n1 | n2"]);
+    assert_eq!(fault_descriptions(&west_alone), ["partition n1 | n2"]);
     assert_eq!(message_faults(&west_alone), [(3, 1)]);
     let script = &explicit(&west_alone).script;
     assert_eq!(script.iter().map(|op| (op.id, op.client)).collect::<Vec<_>>(), [(9, 0)]);
     assert_eq!((west_alone.workload.operations, west_alone.workload.cas), (1, 1));
 
-    // East without clients has no client host either, and west's moves up.
+    // Without clients, east has no client host, so west's client host is renumbered.
     assert_eq!(west_alone.workload.start_ms, 5000);
     let quiet_east = hosts::without_clients(&base, 0, 2).unwrap();
     assert_eq!(message_faults(&quiet_east), [(2, 3), (3, 5), (6, 4)]);
-    assert_eq!(told(&quiet_east).len(), 3, "nobody is left to be cut off by the one-way cut");
+    assert_eq!(
+        fault_descriptions(&quiet_east).len(),
+        3,
+        "the one-way partition should be removed along with its target"
+    );
     assert_eq!(hosts::without_clients(&base, 0, 3), None);
     assert_eq!(hosts::without_nodes(&base, 0, 5), None);
-    assert_eq!(hosts::clients(&hosts::merged(&base, 1, 2).unwrap()), 2);
+    assert_eq!(hosts::client_count(&hosts::merge_clients(&base, 1, 2).unwrap()), 2);
 }
 
 #[test]
-fn a_latency_stays_as_long_as_both_sites_do() {
+fn latency_is_kept_while_both_sites_remain() {
     let mut base = two_sites();
     base.sites.push(Site { name: "north".into(), nodes: 1, clients: 0, ..base.sites[0].clone() });
-    let between = |a: &str, b: &str| Between { a: a.into(), b: b.into(), ms: 20 };
+    let between = |a: &str, b: &str| SitePairLatency { a: a.into(), b: b.into(), ms: 20 };
     base.latency.between = vec![between("east", "west"), between("west", "north"), between("north", "east")];
     let fewer = hosts::without_site(&base, 2).unwrap();
     assert_eq!(fewer.latency.between, [between("east", "west")]);
 }
 
 #[test]
-fn messages_are_left_alone_by_faults_by_chance_and_by_jitter() {
+fn scheduled_message_faults_and_jitter_can_be_removed() {
     let base = two_sites();
-    let count = told(&base).len();
+    let count = fault_descriptions(&base).len();
     let disturbed = with_explicit(&base, |explicit| {
-        let chaos = Chaos { loss_ppm: 1000, ..Chaos::default() };
+        let chaos = MessageChaos { loss_ppm: 1000, ..MessageChaos::default() };
         let kind = Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos }.into();
         explicit.schedule.push(Fault { at_ms: 9000, for_ms: Some(500), kind, when: None });
         explicit.message_faults = None;
     });
-    assert_eq!(told(&disturbed).len(), count + 1);
-    assert_eq!(told(&plain::without_faults_of_messages(&disturbed)), told(&base));
+    assert_eq!(fault_descriptions(&disturbed).len(), count + 1);
+    assert_eq!(fault_descriptions(&simplify::without_scheduled_message_faults(&disturbed)), fault_descriptions(&base));
     let chaos = disturbed.messages;
     assert!(chaos.jitter_ms > 0 && chaos.loss_ppm > 0);
-    assert_eq!(plain::without_jitter(&disturbed).messages, Chaos { jitter_ms: 0, ..chaos });
+    assert_eq!(simplify::without_jitter(&disturbed).messages, MessageChaos { jitter_ms: 0, ..chaos });
 }
 
 #[test]
-fn keys_are_renumbered_or_the_unused_ones_dropped() {
+fn keys_are_renumbered_or_unused_keys_removed() {
     let mut base = two_sites();
     base.workload.keys = 20;
-    let [compact, lowered, middle] = plain::fewer_keys(&base).try_into().unwrap();
+    let [compact, lowered, middle] = simplify::fewer_keys(&base).try_into().unwrap();
     let keys = |scenario: &Scenario| explicit(scenario).script.iter().map(|op| op.op.key().0).collect::<Vec<_>>();
     assert_eq!((keys(&compact), compact.workload.keys), (vec![0, 1, 0], 2));
     assert_eq!((keys(&lowered), lowered.workload.keys), (vec![2, 7, 2], 8));
     assert_eq!(middle.workload.keys, 16);
     base.workload.keys = 16;
-    assert_eq!(plain::fewer_keys(&base).len(), 2, "as many as before are no fewer");
-    let put = plain::put_for_cas(&two_sites(), 2).unwrap();
+    assert_eq!(simplify::fewer_keys(&base).len(), 2, "a candidate must have strictly fewer keys");
+    let put = simplify::replace_cas_with_put(&two_sites(), 2).unwrap();
     assert_eq!(explicit(&put).script[2].op, Op::Put { key: Key(2), value: 9 });
-    assert_eq!(plain::put_for_cas(&put, 2), None);
+    assert_eq!(simplify::replace_cas_with_put(&put, 2), None);
 }
 
 #[test]
-fn time_is_cut_at_the_end_and_taken_out_of_the_middle() {
-    let base = plain::bare(&two_sites(), "short");
+fn time_reductions_truncate_excise_halve_and_round() {
+    let base = simplify::without_unused_fields(&two_sites(), "short");
     let times = |scenario: &Scenario| -> Vec<(u64, Option<u64>)> {
-        scenario.check().unwrap();
+        scenario.validate().unwrap();
         explicit(scenario).schedule.iter().map(|fault| (fault.at_ms, fault.for_ms)).collect()
     };
     let planned = |scenario: &Scenario| explicit(scenario).script.iter().map(|op| op.at_us / 1000).collect::<Vec<_>>();
-    let short = time::cut(&base, 2200).unwrap();
+    let short = time::truncate(&base, 2200).unwrap();
     assert_eq!(times(&short), [(1000, Some(500)), (2000, Some(200))]);
     assert_eq!((planned(&short), short.timing.duration_ms), (vec![1000, 2000], 2200));
-    let shorter = time::cut(&base, 2000).unwrap();
+    let shorter = time::truncate(&base, 2000).unwrap();
     assert_eq!((times(&shorter), planned(&shorter)), (vec![(1000, Some(500))], vec![1000]));
-    assert_eq!(time::cut(&base, 60_000), None);
-    assert_eq!(time::ends(10_000, Some(9_900)), [4950, 7425], "the whole time is no earlier end");
+    assert_eq!(time::truncate(&base, 60_000), None);
+    assert_eq!(time::candidate_end_times(10_000, Some(9_900)), [4950, 7425], "end times must precede the original end");
 
     // From the middle of the second fault to the middle of the third.
     let less = time::excise(&base, 2300, 3100).unwrap();
     assert_eq!(times(&less), [(1000, Some(500)), (2000, Some(300)), (2300, Some(400)), (3200, Some(500))]);
     assert_eq!((planned(&less), less.timing.duration_ms), (vec![1000, 2000, 4200], 59_200));
     assert_eq!((time::excise(&base, 2000, 2000), time::excise(&base, 0, 60_000)), (None, None));
-    assert_eq!(times(&time::halved(&base, 0, false).unwrap())[0], (1000, Some(250)));
-    assert_eq!(times(&time::halved(&base, 0, true).unwrap())[0], (1250, Some(250)));
+    assert_eq!(times(&time::halve_fault(&base, 0, false).unwrap())[0], (1000, Some(250)));
+    assert_eq!(times(&time::halve_fault(&base, 0, true).unwrap())[0], (1250, Some(250)));
     let odd = with_explicit(&base, |explicit| {
         explicit.schedule[0].at_ms = 1013;
         explicit.schedule[1].for_ms = Some(7);
         explicit.script[0].at_us = 1_012_345;
     });
-    assert_eq!(time::halved(&odd, 1, false), None, "half of it is no tick");
-    assert_eq!(times(&time::rounded_faults(&odd, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);
-    assert_eq!(planned(&time::rounded(&odd, 10))[0], 1010);
+    assert_eq!(time::halve_fault(&odd, 1, false), None, "half the duration is less than one tick");
+    assert_eq!(times(&time::round_faults(&odd, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);
+    assert_eq!(planned(&time::round_operations(&odd, 10))[0], 1010);
 }

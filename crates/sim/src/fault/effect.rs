@@ -1,161 +1,163 @@
-//! The effect of one fault on the hosts of a run, once its names are resolved. The fold composes these effects.
+//! The effect of a single fault, with its targets resolved to hosts.
 
-use super::chaos::Chaos;
+use super::message_chaos::MessageChaos;
 use super::state::{ClockState, DiskState, ProcessState};
-use super::topology::{Resolved, Target, Topology};
+use super::topology::{ResolvedTarget, Target, Topology};
 use schism_trace::{HostId, HostSet, MessageKind};
 
-/// A fault's effect once its role is resolved. Each variant is something that [`super::fold`] can compose with others
-/// of its sort.
+/// The effect of a fault on specific hosts or links. [`super::active_faults`] combines effects of the same variant.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Effect {
-    /// Nothing passes on these links.
-    Cut(Links),
-    /// Messages are held back on these links.
-    Hold(Links),
-    /// Messages take this many nanoseconds longer on these links.
-    Delay(Links, u64),
-    /// Single messages of these kinds are lost, late or duplicated.
+pub enum FaultEffect {
+    /// All messages on these links are dropped.
+    Partition(LinkSet),
+    /// Messages on these links are held.
+    Hold(LinkSet),
+    /// Messages on these links are delayed by the given number of nanoseconds.
+    Delay(LinkSet, u64),
+    /// Individual messages are lost, delayed or duplicated.
     Messages {
-        /// On these links.
-        links: Links,
-        /// The kinds of message, each once.
+        /// The affected links.
+        links: LinkSet,
+        /// The affected message kinds, without duplicates.
         kinds: Vec<MessageKind>,
-        /// What happens to them.
-        chaos: Chaos,
+        /// The fault rates.
+        chaos: MessageChaos,
     },
-    /// Processes are paused or die.
+    /// Processes are paused or crashed.
     Process(HostSet, ProcessState),
     /// Disks are slow or faulty.
     Disk(HostSet, DiskState),
-    /// The n-th operation of disks fails, and no other.
+    /// Only the n-th operation of each disk fails.
     DiskError(HostSet, u64),
-    /// The power goes, or will go at the n-th operation of the disk.
-    Power {
-        /// Of these nodes.
+    /// Nodes lose power, immediately or at a given disk operation.
+    PowerLoss {
+        /// The affected nodes.
         set: HostSet,
         /// Whether unsynced writes may be torn.
         torn: bool,
-        /// The operation of the disk at which it goes; `None`: at once.
+        /// The disk operation at which power is lost, or `None` to lose it immediately.
         at_operation: Option<u64>,
-        /// Whether operations are counted from the disk's next seek on.
+        /// Whether operations are counted from the disk's next seek.
         from_seek: bool,
     },
-    /// Clocks are wrong.
+    /// Clocks are skewed.
     Clock(HostSet, ClockState),
-    /// These nodes are to vote.
+    /// The set of voters changes to these nodes.
     Voters(HostSet),
 }
 
-impl Effect {
-    /// The directed links that it concerns, in order; none if it concerns nodes.
+impl FaultEffect {
+    /// Returns the affected directed links in order. The result is empty for effects on nodes.
     pub fn links(&self) -> Vec<(HostId, HostId)> {
         match self {
-            Effect::Cut(links) | Effect::Hold(links) | Effect::Delay(links, _) | Effect::Messages { links, .. } => {
-                links.iter().collect()
-            }
-            Effect::Process(..)
-            | Effect::Disk(..)
-            | Effect::DiskError(..)
-            | Effect::Power { .. }
-            | Effect::Clock(..)
-            | Effect::Voters(_) => Vec::new(),
+            FaultEffect::Partition(links)
+            | FaultEffect::Hold(links)
+            | FaultEffect::Delay(links, _)
+            | FaultEffect::Messages { links, .. } => links.iter().collect(),
+            FaultEffect::Process(..)
+            | FaultEffect::Disk(..)
+            | FaultEffect::DiskError(..)
+            | FaultEffect::PowerLoss { .. }
+            | FaultEffect::Clock(..)
+            | FaultEffect::Voters(_) => Vec::new(),
         }
     }
 
-    /// The nodes whose process, disk or clock it concerns.
+    /// Returns the nodes whose process, disk or clock is affected.
     pub fn nodes(&self) -> HostSet {
         match self {
-            Effect::Process(set, _)
-            | Effect::Disk(set, _)
-            | Effect::DiskError(set, _)
-            | Effect::Power { set, .. }
-            | Effect::Clock(set, _) => *set,
-            Effect::Cut(_) | Effect::Hold(_) | Effect::Delay(..) | Effect::Messages { .. } | Effect::Voters(_) => {
-                HostSet::EMPTY
-            }
+            FaultEffect::Process(set, _)
+            | FaultEffect::Disk(set, _)
+            | FaultEffect::DiskError(set, _)
+            | FaultEffect::PowerLoss { set, .. }
+            | FaultEffect::Clock(set, _) => *set,
+            FaultEffect::Partition(_)
+            | FaultEffect::Hold(_)
+            | FaultEffect::Delay(..)
+            | FaultEffect::Messages { .. }
+            | FaultEffect::Voters(_) => HostSet::EMPTY,
         }
     }
 }
 
-/// Directed links: for each sender, the receivers.
+/// A set of directed links, stored as the set of receivers of each sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Links(Vec<HostSet>);
+pub struct LinkSet(Vec<HostSet>);
 
-impl Links {
-    /// Adds the links from each of these hosts to each of those. No host has a link to itself.
+impl LinkSet {
+    /// Adds a link from each host in `from` to each other host in `to`.
     pub(crate) fn add(&mut self, from: HostSet, to: HostSet) {
         for host in from.iter() {
-            self.0[host.index()] = self.0[host.index()].union(to.minus(HostSet::one(host)));
+            self.0[host.index()] = self.0[host.index()].union(to.difference(HostSet::singleton(host)));
         }
     }
 
-    /// In both directions.
+    /// Adds the links between `a` and `b` in both directions.
     pub(crate) fn add_both_ways(&mut self, a: HostSet, b: HostSet) {
         self.add(a, b);
         self.add(b, a);
     }
 
-    /// Each link, in order of (from, to).
+    /// Iterates over the links in (from, to) order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (HostId, HostId)> + '_ {
         (0u16..).map(HostId).zip(&self.0).flat_map(|(from, row)| row.iter().map(move |to| (from, to)))
     }
 }
 
-/// Resolves the names in a fault to the hosts that they stand for when it begins.
+/// A resolver from a fault's targets to the hosts that they denote when the fault starts.
 #[derive(Debug, Clone, Copy)]
-pub struct Scene<'a> {
+pub struct TargetResolver<'a> {
     /// The hosts of the run.
     pub topology: &'a Topology,
-    /// The host that holds the role named by the fault, if it names one and any host holds it.
-    pub resolved: Option<HostId>,
+    /// The host that holds the fault's role, if the fault targets a role and some host holds it.
+    pub role_holder: Option<HostId>,
 }
 
-impl Scene<'_> {
-    /// The hosts that these targets name together.
-    pub fn set(&self, targets: &[Target]) -> HostSet {
+impl TargetResolver<'_> {
+    /// Returns the union of the hosts that `targets` denote.
+    pub fn resolve_all(&self, targets: &[Target]) -> HostSet {
         targets.iter().fold(HostSet::EMPTY, |set, target| {
             set.union(match self.topology.resolve(target) {
-                Ok(Resolved::Hosts(hosts)) => hosts,
-                Ok(Resolved::Role(_)) => self.resolved.into_iter().collect(),
+                Ok(ResolvedTarget::Hosts(hosts)) => hosts,
+                Ok(ResolvedTarget::Role(_)) => self.role_holder.into_iter().collect(),
                 Err(_) => HostSet::EMPTY,
             })
         })
     }
 
-    /// The hosts that this target names.
-    pub fn one(&self, target: &Target) -> HostSet {
-        self.set(std::slice::from_ref(target))
+    /// Returns the hosts that `target` denotes.
+    pub fn resolve(&self, target: &Target) -> HostSet {
+        self.resolve_all(std::slice::from_ref(target))
     }
 
-    /// The hosts that these targets name together; without any target, all hosts.
-    pub(crate) fn set_or_all(&self, targets: &[Target]) -> HostSet {
-        if targets.is_empty() { self.topology.all() } else { self.set(targets) }
+    /// Returns the hosts that `targets` denote, or all hosts if the list is empty.
+    pub(crate) fn resolve_or_all_hosts(&self, targets: &[Target]) -> HostSet {
+        if targets.is_empty() { self.topology.all_hosts() } else { self.resolve_all(targets) }
     }
 
-    /// No link yet.
-    pub(crate) fn no_links(&self) -> Links {
-        Links(vec![HostSet::EMPTY; self.topology.hosts()])
+    /// Returns an empty link set.
+    pub(crate) fn empty_links(&self) -> LinkSet {
+        LinkSet(vec![HostSet::EMPTY; self.topology.host_count()])
     }
 
-    /// The links from one set of hosts to another.
-    pub fn one_way(&self, from: HostSet, to: HostSet) -> Links {
-        let mut links = self.no_links();
+    /// Returns the links from the hosts in `from` to the hosts in `to`.
+    pub fn one_way_links(&self, from: HostSet, to: HostSet) -> LinkSet {
+        let mut links = self.empty_links();
         links.add(from, to);
         links
     }
 
-    /// The links between two sets of hosts, both ways.
-    pub(crate) fn both_ways(&self, a: HostSet, b: HostSet) -> Links {
-        let mut links = self.no_links();
+    /// Returns the links between `a` and `b` in both directions.
+    pub(crate) fn two_way_links(&self, a: HostSet, b: HostSet) -> LinkSet {
+        let mut links = self.empty_links();
         links.add_both_ways(a, b);
         links
     }
 
-    /// The links between hosts of different groups, both ways.
-    pub(crate) fn between_groups(&self, groups: &[Vec<Target>]) -> Links {
-        let groups: Vec<HostSet> = groups.iter().map(|group| self.set(group)).collect();
-        let mut links = self.no_links();
+    /// Returns the links between hosts of different groups, in both directions.
+    pub(crate) fn links_between_groups(&self, groups: &[Vec<Target>]) -> LinkSet {
+        let groups: Vec<HostSet> = groups.iter().map(|group| self.resolve_all(group)).collect();
+        let mut links = self.empty_links();
         for (index, group) in groups.iter().enumerate() {
             groups[..index].iter().for_each(|other| links.add_both_ways(*group, *other));
         }

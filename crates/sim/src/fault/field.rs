@@ -1,89 +1,93 @@
-//! The type of a fault's field: for the documentation, and for a form that offers it.
+//! Descriptions of fault fields, used by the documentation and the playground's forms.
 
-use super::check::{DELAY_MS, PROBABILITY_PPM, UP_TO_A_DAY};
+use super::field_validation::{DELAY_MS, POSITIVE_RANGE, PROBABILITY_PPM};
 use serde::Serialize;
 
-/// A field of a kind of fault.
+/// The description of one field of a fault kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct Field {
-    /// Its name in scenario files.
+pub struct FieldDescriptor {
+    /// The name in scenario files.
     pub name: &'static str,
-    /// The type of its value.
+    /// The type of the value.
     #[serde(flatten)]
-    pub holds: Holds,
-    /// Whether it must be given.
+    pub field_type: FieldType,
+    /// Whether the field is required.
     pub required: bool,
-    /// What it means, in a few words.
-    pub words: &'static str,
+    /// A short description.
+    #[serde(rename = "words")]
+    pub description: &'static str,
 }
 
 /// The type of a field's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-pub enum Holds {
-    /// Lists of hosts, no host in two of them.
+pub enum FieldType {
+    /// Disjoint lists of hosts.
     Groups,
-    /// Hosts: nodes, sites, the clients of a site.
+    /// A list of nodes, sites or site clients.
     Hosts,
-    /// Hosts, or a role.
+    /// A list of hosts, or a role.
     HostsOrRole,
     /// One host or site.
     Host,
     /// One host or site, or a role.
     HostOrRole,
-    /// Nodes.
+    /// A list of nodes.
     Nodes,
     /// A node or the nodes of a site, or a role.
     NodeOrRole,
-    /// Kinds of message.
+    /// A list of message kinds.
     MessageKinds,
-    /// Yes or no.
+    /// A boolean.
     Flag,
-    /// A whole number, both ends included.
+    /// An integer in an inclusive range.
     Number {
-        /// The least that is allowed.
-        least: i64,
-        /// The most that is allowed.
-        most: i64,
+        /// The minimum value.
+        #[serde(rename = "least")]
+        min: i64,
+        /// The maximum value.
+        #[serde(rename = "most")]
+        max: i64,
     },
 }
 
-impl Field {
+impl FieldDescriptor {
     /// The node or role that a fault targets.
-    pub(crate) const TARGET: Field = Field::new("target", Holds::NodeOrRole, "the node or role");
+    pub(crate) const TARGET: FieldDescriptor =
+        FieldDescriptor::new("target", FieldType::NodeOrRole, "the node or role");
 
-    /// A field that must be given.
-    pub const fn new(name: &'static str, holds: Holds, words: &'static str) -> Field {
-        Field { name, holds, required: true, words }
+    /// Creates a required field.
+    pub const fn new(name: &'static str, field_type: FieldType, description: &'static str) -> FieldDescriptor {
+        FieldDescriptor { name, field_type, required: true, description }
     }
 
-    /// A positive number, for example of milliseconds.
-    pub(crate) const fn positive(name: &'static str, words: &'static str) -> Field {
-        Field::number(name, *UP_TO_A_DAY.start() as i64, *UP_TO_A_DAY.end() as i64, words)
+    /// Creates a field that holds a positive duration or count.
+    pub(crate) const fn positive(name: &'static str, description: &'static str) -> FieldDescriptor {
+        FieldDescriptor::number(name, *POSITIVE_RANGE.start() as i64, *POSITIVE_RANGE.end() as i64, description)
     }
 
-    /// A probability in parts per million, which may be 0.
-    pub const fn ppm(name: &'static str, words: &'static str) -> Field {
-        Field::number(name, *PROBABILITY_PPM.start() as i64, *PROBABILITY_PPM.end() as i64, words)
+    /// Creates a field that holds a probability in parts per million, which may be 0.
+    pub const fn ppm(name: &'static str, description: &'static str) -> FieldDescriptor {
+        FieldDescriptor::number(name, *PROBABILITY_PPM.start() as i64, *PROBABILITY_PPM.end() as i64, description)
     }
 
-    /// A delay of single messages in milliseconds, which may be 0.
-    pub const fn delay(name: &'static str, words: &'static str) -> Field {
-        Field::number(name, *DELAY_MS.start() as i64, *DELAY_MS.end() as i64, words)
+    /// Creates a field that holds a message delay in milliseconds, which may be 0.
+    pub const fn delay(name: &'static str, description: &'static str) -> FieldDescriptor {
+        FieldDescriptor::number(name, *DELAY_MS.start() as i64, *DELAY_MS.end() as i64, description)
     }
 
-    /// A number, both ends included.
-    pub const fn number(name: &'static str, least: i64, most: i64, words: &'static str) -> Field {
-        Field::new(name, Holds::Number { least, most }, words)
+    /// Creates a field that holds an integer in `min..=max`.
+    pub const fn number(name: &'static str, min: i64, max: i64, description: &'static str) -> FieldDescriptor {
+        FieldDescriptor::new(name, FieldType::Number { min, max }, description)
     }
 
-    /// The same field, which may be left out.
-    pub const fn optional(self) -> Field {
-        Field { required: false, ..self }
+    /// Marks the field as optional.
+    pub const fn optional(self) -> FieldDescriptor {
+        FieldDescriptor { required: false, ..self }
     }
 
-    /// Whether it may hold a role.
-    pub(crate) fn takes_role(&self) -> bool {
-        matches!(self.holds, Holds::HostsOrRole | Holds::HostOrRole | Holds::NodeOrRole)
+    /// Returns whether the field accepts a role.
+    pub(crate) fn accepts_role(&self) -> bool {
+        matches!(self.field_type, FieldType::HostsOrRole | FieldType::HostOrRole | FieldType::NodeOrRole)
     }
 }

@@ -1,34 +1,35 @@
-//! Faults as plain data, how overlapping faults compose, and a nemesis that makes schedules.
+//! Fault definitions, the composition of overlapping faults, and the nemesis that generates schedules.
 //!
-//! * [`kinds`]: the kinds of fault, one file each. [`kind`]: what such a file declares.
-//! * [`model`]: what a fault is. A schedule is made before a run and never drawn during it.
-//! * [`fold`]: the state of every link and process as a fold over the set of active faults; [`effect`] is one fault's
-//!   contribution, [`state`] the result.
-//! * [`topology`]: which hosts the names of nodes, sites and roles stand for.
-//! * [`validate`]: whether a schedule makes sense in a topology; [`check`]: the checks that kinds share.
-//! * [`timeline`]: a schedule as the ordered beginnings and ends of its faults.
-//! * [`chaos`]: what happens to one message, as a pure hash.
-//! * [`aim`]: faults that begin when something happens; [`acted`]: what is recorded of them.
-//! * [`words`]: parts of faults, and message faults, as people read them. [`field`]: the types of a kind's fields.
-//! * [`generate`]: the nemesis. [`draw`]: how it draws the parts of a fault; [`ranges`]: from which ranges.
-//! * [`remaining`]: the names in a fault once some hosts are removed, for shrinking.
+//! * [`model`]: faults and schedules. A schedule is generated before the run starts.
+//! * [`kinds`]: one module per kind of fault. Each implements the trait in [`definition`] and describes its fields with
+//!   [`field`].
+//! * [`active_faults`]: combines the [`effect`] of each active fault into the [`state`] of every link, process, disk
+//!   and clock.
+//! * [`topology`]: resolves node, site and role names to hosts.
+//! * [`validate`]: validates a schedule against a topology, using the helpers in [`field_validation`].
+//! * [`timeline`]: the ordered start and end transitions of a schedule.
+//! * [`message_chaos`]: the loss, delay and duplication of individual messages.
+//! * [`trigger`]: event-triggered faults, which [`executed_schedule`] converts to timed faults for recording.
+//! * [`format`](mod@format): human-readable descriptions of faults.
+//! * [`nemesis`]: generates schedules, using [`sampler`] and the limits in [`ranges`].
+//! * [`remaining_hosts`]: rewrites targets after shrinking removes hosts.
 
-pub mod acted;
-pub mod aim;
-pub mod chaos;
-pub mod check;
-pub mod draw;
+pub mod active_faults;
+pub mod definition;
 pub mod effect;
+pub mod executed_schedule;
 pub mod field;
-pub mod fold;
-pub mod generate;
-pub mod kind;
+pub mod field_validation;
+pub mod format;
 pub mod kinds;
+pub mod message_chaos;
 pub mod model;
+pub mod nemesis;
 pub mod ranges;
-pub mod remaining;
+pub mod remaining_hosts;
+pub mod sampler;
 pub mod state;
 pub mod timeline;
 pub mod topology;
+pub mod trigger;
 pub mod validate;
-pub mod words;

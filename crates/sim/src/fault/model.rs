@@ -1,71 +1,72 @@
-//! What a fault is: plain data, in the words of scenario files.
+//! Faults and schedules as plain data, in the format of scenario files.
 
-pub use super::aim::{Aim, Moment};
-pub use super::chaos::Chaos;
 pub use super::kinds::FaultKind;
+pub use super::message_chaos::MessageChaos;
 pub use super::topology::Target;
+pub use super::trigger::{Trigger, TriggerEvent};
 
-use super::kind::Kind;
-use super::words::seconds;
+use super::definition::FaultDefinition;
+use super::format::format_ms_as_seconds;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A fault schedule, made before the run: it can be shown, shrunk, shared and replayed.
+/// A fault schedule. It is fixed before the run, so it can be displayed, shrunk, shared and replayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Schedule {
-    /// In order of their beginning; a fault's index here is its identity in the trace.
+    /// The faults, sorted by start time. The trace identifies a fault by its index in this list.
     pub faults: Vec<Fault>,
 }
 
-/// One fault: it begins and, unless it lasts to the end of the run, ends.
+/// A scheduled fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// When it begins, in simulated milliseconds since the start of the run; of an aimed fault: not before.
+    /// The start time, in simulated milliseconds. For a triggered fault, the earliest start time.
     pub at_ms: u64,
-    /// How long it lasts, in milliseconds; absent: to the end of the run.
+    /// The duration, in milliseconds, or `None` to last until the end of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<u64>,
-    /// What it waits for, if it is aimed.
+    /// The trigger, if the fault waits for an event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub when: Option<Aim>,
-    /// What it does.
+    pub when: Option<Trigger>,
+    /// The kind of fault and its parameters.
     #[serde(flatten)]
     pub kind: FaultKind,
 }
 
 impl Fault {
-    /// When it ends, in milliseconds, if it does.
-    pub fn ends_ms(&self) -> Option<u64> {
+    /// Returns the end time, in milliseconds, or `None` if the fault lasts until the end of the run.
+    pub fn end_ms(&self) -> Option<u64> {
         self.for_ms.map(|length| self.at_ms.saturating_add(length))
     }
 }
 
 impl fmt::Display for Fault {
-    /// `partition east | west, from 6.000 s to 18.000 s`.
+    /// Formats the fault as in `partition east | west, from 6.000 s to 18.000 s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(aim) = self.when {
-            let lasts = self.for_ms.map_or("to the end".into(), |ms| format!("for {}", seconds(ms)));
-            return write!(f, "{}, {lasts}, {aim}, not before {}", self.kind, seconds(self.at_ms));
+        if let Some(trigger) = self.when {
+            let duration = self.for_ms.map_or("to the end".into(), |ms| format!("for {}", format_ms_as_seconds(ms)));
+            return write!(f, "{}, {duration}, {trigger}, not before {}", self.kind, format_ms_as_seconds(self.at_ms));
         }
-        let until = self.ends_ms().map_or("the end".into(), seconds);
-        write!(f, "{}, from {} to {until}", self.kind, seconds(self.at_ms))
+        let until = self.end_ms().map_or("the end".into(), format_ms_as_seconds);
+        write!(f, "{}, from {} to {until}", self.kind, format_ms_as_seconds(self.at_ms))
     }
 }
 
-/// A fault that could not act on what it was meant for: the run proves nothing about it.
+/// A fault that could not affect its target, so the run is inconclusive about it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Ineffective {
-    /// Why, in a sentence.
-    pub why: String,
-    /// The kind of fault, by its name.
+pub struct IneffectiveFault {
+    /// A sentence that explains why the fault had no effect.
+    #[serde(rename = "why")]
+    pub reason: String,
+    /// The name of the fault kind.
     pub kind: String,
 }
 
-impl Ineffective {
-    /// A fault of this kind, and why it could not act.
-    pub fn of<K: Kind>(why: impl Into<String>) -> Ineffective {
-        Ineffective { why: why.into(), kind: K::DESCRIPTION.name.to_owned() }
+impl IneffectiveFault {
+    /// Creates a report for a fault of kind `K`.
+    pub fn new<K: FaultDefinition>(reason: impl Into<String>) -> IneffectiveFault {
+        IneffectiveFault { reason: reason.into(), kind: K::DESCRIPTOR.name.to_owned() }
     }
 }
 
@@ -75,7 +76,7 @@ mod tests {
     use crate::fault::kinds::{Isolate, Partition};
 
     #[test]
-    fn faults_read_as_sentences_do() {
+    fn faults_display_as_readable_text() {
         let group = |names: &[&str]| names.iter().map(|name| Target((*name).into())).collect();
         let kind = Partition { groups: vec![group(&["n1", "n2"]), group(&["west"])] }.into();
         let fault = Fault { at_ms: 6000, for_ms: Some(500), kind, when: None };

@@ -1,53 +1,55 @@
-//! The ranges from which the nemesis draws: how strong a fault of each kind may be.
+//! The ranges from which the nemesis samples fault parameters.
 
-use super::check::Wrong;
+use super::field_validation::FieldError;
 use serde::{Deserialize, Serialize};
 
-/// The ranges of the nemesis, each from its least to its greatest value, both included. A range of one value pins it.
+/// The inclusive `[min, max]` ranges from which the nemesis samples fault parameters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Ranges {
-    /// The greatest drift of a clock, in parts per million, too fast or too slow.
+pub struct NemesisRanges {
+    /// The maximum clock drift in either direction, in parts per million.
     pub drift_ppm: u64,
-    /// The greatest offset of a clock, in milliseconds, ahead or behind.
+    /// The maximum clock offset in either direction, in milliseconds.
     pub offset_ms: u64,
     /// Extra one-way delay of a slow link, in milliseconds.
     pub latency_ms: [u64; 2],
-    /// How long a flapping link is cut, and how long it is whole, in milliseconds.
+    /// The down and up intervals of a flapping link, in milliseconds.
     pub flap_ms: [u64; 2],
-    /// How long a process is paused, in milliseconds, if not `min_ms` to `max_ms`.
+    /// The duration of a pause, in milliseconds. Defaults to the range from `min_ms` to `max_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause_ms: Option<[u64; 2]>,
-    /// How long half of the processes that die are away, by a kill or without power, in milliseconds: those that a supervisor
-    /// starts again. The others, the first of a schedule, and all if this is absent, are away for `min_ms` to `max_ms`.
+    /// The downtime of a node that a supervisor restarts, in milliseconds.
+    ///
+    /// Applies to half of the crashes and power losses, but never to the first fault. All others last from `min_ms` to
+    /// `max_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_ms: Option<[u64; 2]>,
-    /// Extra time of each operation of a slow disk, in milliseconds.
+    /// Extra latency of each operation on a slow disk, in milliseconds.
     pub slow_disk_ms: [u64; 2],
     /// Probability that a message is lost, in parts per million.
     pub loss_ppm: [u64; 2],
-    /// Probability that a message is overtaken, in parts per million.
+    /// Probability that a message is reordered, in parts per million.
     pub reorder_ppm: [u64; 2],
-    /// Longest delay of a message that is overtaken, in milliseconds.
+    /// Maximum delay of a reordered message, in milliseconds.
     pub reorder_ms: [u64; 2],
     /// Probability that a message is duplicated, in parts per million.
     pub duplicate_ppm: [u64; 2],
-    /// Longest jitter of every message, in milliseconds.
+    /// Maximum jitter of every message, in milliseconds.
     pub jitter_ms: [u64; 2],
-    /// How long after its moment an aimed fault begins, in milliseconds.
-    #[serde(skip_serializing_if = "is_usual_aim")]
-    pub aim_ms: [u64; 2],
+    /// Delay between a trigger event and the start of the fault, in milliseconds.
+    #[serde(skip_serializing_if = "is_default_trigger_delay")]
+    pub trigger_delay_ms: [u64; 2],
 }
 
-const AIM_MS: [u64; 2] = [0, 200];
+const DEFAULT_TRIGGER_DELAY_MS: [u64; 2] = [0, 200];
 
-fn is_usual_aim(range: &[u64; 2]) -> bool {
-    *range == AIM_MS
+fn is_default_trigger_delay(range: &[u64; 2]) -> bool {
+    *range == DEFAULT_TRIGGER_DELAY_MS
 }
 
-impl Default for Ranges {
+impl Default for NemesisRanges {
     fn default() -> Self {
-        Ranges {
+        NemesisRanges {
             drift_ppm: 600_000,
             offset_ms: 2000,
             latency_ms: [20, 250],
@@ -60,31 +62,32 @@ impl Default for Ranges {
             reorder_ms: [20, 200],
             duplicate_ppm: [50_000, 200_000],
             jitter_ms: [0, 5],
-            aim_ms: AIM_MS,
+            trigger_delay_ms: DEFAULT_TRIGGER_DELAY_MS,
         }
     }
 }
 
-impl Ranges {
-    /// Whether these are the default ranges.
+impl NemesisRanges {
+    /// Returns whether these are the default ranges.
     pub(crate) fn is_default(&self) -> bool {
-        *self == Ranges::default()
+        *self == NemesisRanges::default()
     }
 
-    /// Checks that each range is a range, and that any values drawn from them make a fault.
+    /// Checks that any values sampled from these ranges form a valid fault. `window_ms` is the maximum duration of a
+    /// fault.
     ///
     /// # Errors
-    /// (field, problem, what is allowed) for the first one that fails. `window_ms` is how long a fault may last.
-    pub fn check(&self, window_ms: u64) -> Result<(), Wrong> {
+    /// Returns an error for the first invalid range.
+    pub fn validate(&self, window_ms: u64) -> Result<(), FieldError> {
         const HOUR_MS: u64 = 3_600_000;
-        const CERTAIN: u64 = 1_000_000;
+        const MAX_PPM: u64 = 1_000_000;
         if self.drift_ppm > 900_000 {
-            let problem = format!("no clock runs {} ppm too slow", self.drift_ppm);
+            let problem = format!("a drift of {} ppm is out of range", self.drift_ppm);
             return Err(("drift_ppm", problem, "allowed: 0 to 900000 (ten times slower)".into()));
         }
         if self.offset_ms > 86_400_000 || self.drift_ppm == 0 && self.offset_ms == 0 {
-            let help = "allowed: 0 to 86400000 (a day), and above 0 where `drift_ppm` is 0";
-            return Err(("offset_ms", format!("a clock that is wrong by up to {} ms", self.offset_ms), help.into()));
+            let help = "allowed: 0 to 86400000 (a day); must be positive if `drift_ppm` is 0";
+            return Err(("offset_ms", format!("an offset of {} ms is out of range", self.offset_ms), help.into()));
         }
         let ranges = [
             ("latency_ms", self.latency_ms, 1, HOUR_MS),
@@ -92,23 +95,27 @@ impl Ranges {
             ("pause_ms", self.pause_ms.unwrap_or([1, 1]), 1, window_ms),
             ("restart_ms", self.restart_ms.unwrap_or([1, 1]), 1, window_ms),
             ("slow_disk_ms", self.slow_disk_ms, 1, HOUR_MS),
-            ("loss_ppm", self.loss_ppm, 0, CERTAIN),
-            ("reorder_ppm", self.reorder_ppm, 0, CERTAIN),
+            ("loss_ppm", self.loss_ppm, 0, MAX_PPM),
+            ("reorder_ppm", self.reorder_ppm, 0, MAX_PPM),
             ("reorder_ms", self.reorder_ms, 1, HOUR_MS),
-            ("duplicate_ppm", self.duplicate_ppm, 0, CERTAIN),
+            ("duplicate_ppm", self.duplicate_ppm, 0, MAX_PPM),
             ("jitter_ms", self.jitter_ms, 0, HOUR_MS),
-            ("aim_ms", self.aim_ms, 0, HOUR_MS),
+            ("trigger_delay_ms", self.trigger_delay_ms, 0, HOUR_MS),
         ];
-        for (field, [least, most], from, to) in ranges {
-            if least > most || least < from || most > to {
-                let help = format!("allowed: [least, most], least not above most, within {from} to {to}");
-                return Err((field, format!("[{least}, {most}] is no range to draw from"), help));
+        for (field, [min, max], from, to) in ranges {
+            if min > max || min < from || max > to {
+                let help = format!("allowed: [min, max] with min <= max, both from {from} to {to}");
+                return Err((field, format!("invalid range [{min}, {max}]"), help));
             }
         }
         let harmless = [self.loss_ppm, self.reorder_ppm, self.duplicate_ppm, self.jitter_ms];
-        if harmless.iter().all(|[least, _]| *least == 0) {
-            let help = "allowed: 1 and more as the least of `loss_ppm`, `reorder_ppm`, `duplicate_ppm` or `jitter_ms`";
-            return Err(("loss_ppm", "a burst of chaos might do nothing to any message".into(), help.into()));
+        if harmless.iter().all(|[min, _]| *min == 0) {
+            let help = "allowed: a minimum of at least 1 for one of `loss_ppm`, `reorder_ppm`, `duplicate_ppm` and `jitter_ms`";
+            return Err((
+                "loss_ppm",
+                "a message fault sampled from these ranges might have no effect".into(),
+                help.into(),
+            ));
         }
         Ok(())
     }
@@ -119,22 +126,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_that_is_none_is_refused() {
-        assert_eq!(Ranges::default().check(5000), Ok(()));
-        let wrong = |change: fn(&mut Ranges)| {
-            let mut ranges = Ranges::default();
+    fn invalid_ranges_are_rejected() {
+        assert_eq!(NemesisRanges::default().validate(5000), Ok(()));
+        let invalid_field = |change: fn(&mut NemesisRanges)| {
+            let mut ranges = NemesisRanges::default();
             change(&mut ranges);
-            ranges.check(5000).unwrap_err().0
+            ranges.validate(5000).unwrap_err().0
         };
-        assert_eq!(wrong(|ranges| ranges.drift_ppm = 900_001), "drift_ppm");
-        assert_eq!(wrong(|ranges| (ranges.drift_ppm, ranges.offset_ms) = (0, 0)), "offset_ms");
-        assert_eq!(wrong(|ranges| ranges.latency_ms = [0, 5]), "latency_ms");
-        assert_eq!(wrong(|ranges| ranges.flap_ms = [5, 4]), "flap_ms");
-        assert_eq!(wrong(|ranges| ranges.pause_ms = Some([100, 5001])), "pause_ms");
-        assert_eq!(wrong(|ranges| ranges.duplicate_ppm = [0, 1_000_001]), "duplicate_ppm");
-        let nothing = |ranges: &mut Ranges| {
+        assert_eq!(invalid_field(|ranges| ranges.drift_ppm = 900_001), "drift_ppm");
+        assert_eq!(invalid_field(|ranges| (ranges.drift_ppm, ranges.offset_ms) = (0, 0)), "offset_ms");
+        assert_eq!(invalid_field(|ranges| ranges.latency_ms = [0, 5]), "latency_ms");
+        assert_eq!(invalid_field(|ranges| ranges.flap_ms = [5, 4]), "flap_ms");
+        assert_eq!(invalid_field(|ranges| ranges.pause_ms = Some([100, 5001])), "pause_ms");
+        assert_eq!(invalid_field(|ranges| ranges.duplicate_ppm = [0, 1_000_001]), "duplicate_ppm");
+        let nothing = |ranges: &mut NemesisRanges| {
             (ranges.loss_ppm, ranges.reorder_ppm, ranges.duplicate_ppm) = ([0, 1], [0, 1], [0, 1]);
         };
-        assert_eq!(wrong(nothing), "loss_ppm");
+        assert_eq!(invalid_field(nothing), "loss_ppm");
     }
 }

@@ -1,91 +1,91 @@
-//! The combined effect of the active faults on one link, one process, one disk, one clock.
+//! The combined effect of the active faults on a link, process, disk or clock.
 
-use schism_disk::faults::PowerAt;
+use schism_disk::faults::PowerLossPoint;
 
-/// What the active faults do to messages in one direction of a link.
+/// The combined effect of the active faults on one direction of a link.
 ///
-/// The three fields are independent facts. When several hold, cut wins over hold and hold over delay:
-/// [`LinkState::passage`].
+/// The fields are independent. [`LinkState::status`] applies their precedence: partition, then hold, then delay.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LinkState {
-    /// Nothing passes.
-    pub cut: bool,
-    /// Messages are held back until the last hold ends.
+    /// Whether all messages are dropped.
+    pub partitioned: bool,
+    /// Whether messages are held until the last hold ends.
     pub hold: bool,
-    /// Messages take this much longer, in nanoseconds.
+    /// The extra latency, in nanoseconds.
     pub extra_ns: u64,
 }
 
-/// What happens to a message that is sent now.
+/// The treatment of a message sent on a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Passage {
-    /// It is lost.
-    Cut,
-    /// It is held back.
+pub enum LinkStatus {
+    /// The message is dropped.
+    Partitioned,
+    /// The message is held.
     Held,
-    /// It passes, this many nanoseconds later than usual.
+    /// The message is delivered.
     Open {
-        /// The extra delay.
+        /// The extra latency, in nanoseconds.
         extra_ns: u64,
     },
 }
 
 impl LinkState {
-    /// The three facts, reduced by their order of precedence.
-    pub fn passage(self) -> Passage {
+    /// Returns the effect that takes precedence.
+    pub fn status(self) -> LinkStatus {
         match self {
-            LinkState { cut: true, .. } => Passage::Cut,
-            LinkState { hold: true, .. } => Passage::Held,
-            LinkState { extra_ns, .. } => Passage::Open { extra_ns },
+            LinkState { partitioned: true, .. } => LinkStatus::Partitioned,
+            LinkState { hold: true, .. } => LinkStatus::Held,
+            LinkState { extra_ns, .. } => LinkStatus::Open { extra_ns },
         }
     }
 }
 
-/// What the active faults do to a node's process. If several apply, the later in this order wins.
+/// The state of a node's process under the active faults. If several apply, the last variant takes precedence.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ProcessState {
-    /// Nothing.
+    /// The process is running.
     #[default]
     Running,
-    /// It is paused, as by SIGSTOP.
+    /// The process is paused, as if by SIGSTOP.
     Paused,
-    /// It is dead, until the last kill that concerns it ends.
-    Down,
-    /// It is dead and its disk has no power, until the last power loss that concerns it ends.
-    Off,
+    /// The process is down until the last crash fault on it ends.
+    Crashed,
+    /// The process is down and its disk has no power until the last power loss on it ends.
+    PoweredOff,
 }
 
 impl ProcessState {
-    /// Whether the process is dead.
-    pub fn is_dead(self) -> bool {
-        self >= ProcessState::Down
+    /// Returns whether the process is crashed or powered off.
+    pub fn is_down(self) -> bool {
+        self >= ProcessState::Crashed
     }
 }
 
-/// What the active faults do to a node's disk. If several apply, the slowest and the worst win.
+/// The state of a node's disk under the active faults. If several apply, the most severe value of each field is used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskState {
-    /// Each operation takes this much longer, in nanoseconds.
+    /// The extra latency of each operation, in nanoseconds.
     pub extra_ns: u64,
-    /// Each operation fails.
+    /// Whether every operation fails.
     pub fails: bool,
-    /// Writes that need more space fail.
+    /// Whether writes that need more space fail.
     pub full: bool,
-    /// Syncs are reported as done, and are not.
+    /// Whether syncs report success without persisting data.
     pub loses_syncs: bool,
     /// Probability that a read is corrupted, in parts per million.
     pub corrupt_ppm: u32,
-    /// Unsynced writes may be torn when the power goes.
+    /// Whether unsynced writes may be torn on power loss.
     pub torn: bool,
-    /// The power goes at one of its next operations; whose that is, is the fault.
-    pub power_at: Option<PowerAt>,
-    /// Single operations fail: [`Active::disk_errors`](super::fold::Active::disk_errors) says which.
-    pub fails_singly: bool,
+    /// The upcoming operation at which the disk loses power, and the fault that causes it.
+    pub power_at: Option<PowerLossPoint>,
+    /// Whether individual operations fail, as listed by
+    /// [`ActiveFaults::disk_errors`](super::recompute::ActiveFaults::disk_errors).
+    pub has_single_errors: bool,
 }
 
 impl DiskState {
-    /// The combined state of both.
-    pub fn and(&self, other: &DiskState) -> DiskState {
+    /// Combines two disk states.
+    pub fn combine(&self, other: &DiskState) -> DiskState {
         DiskState {
             extra_ns: self.extra_ns.max(other.extra_ns),
             fails: self.fails | other.fails,
@@ -94,28 +94,28 @@ impl DiskState {
             corrupt_ppm: self.corrupt_ppm.max(other.corrupt_ppm),
             torn: self.torn | other.torn,
             power_at: self.power_at.or(other.power_at),
-            fails_singly: self.fails_singly | other.fails_singly,
+            has_single_errors: self.has_single_errors | other.has_single_errors,
         }
     }
 }
 
-/// The slowest that a clock runs, in parts per million of its rate: ten times slower than true time.
-pub const SLOWEST_PPM: i64 = -900_000;
-/// The fastest: ten times faster than true time.
-pub(crate) const FASTEST_PPM: i64 = 9_000_000;
+/// The minimum clock drift, in parts per million: ten times slower than true time.
+pub const MIN_DRIFT_PPM: i64 = -900_000;
+/// The maximum clock drift, in parts per million: ten times faster than true time.
+pub(crate) const MAX_DRIFT_PPM: i64 = 9_000_000;
 
-/// How wrong a node's clock is. Offsets and drifts of several faults add up.
+/// The skew of a node's clock. The offsets and drifts of overlapping faults are summed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClockState {
-    /// Added to the time of day that it reads, in nanoseconds.
+    /// The offset added to the wall-clock time, in nanoseconds.
     pub offset_ns: i64,
-    /// How much faster than true time it runs, in parts per million.
+    /// The drift relative to true time, in parts per million. Positive values run fast.
     pub drift_ppm: i64,
 }
 
 impl ClockState {
-    /// The combined state of both.
-    pub fn and(&self, other: &ClockState) -> ClockState {
+    /// Combines two clock states.
+    pub fn combine(&self, other: &ClockState) -> ClockState {
         ClockState {
             offset_ns: self.offset_ns.saturating_add(other.offset_ns),
             drift_ppm: self.drift_ppm.saturating_add(other.drift_ppm),

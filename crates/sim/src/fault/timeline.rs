@@ -1,103 +1,108 @@
-//! A schedule as the ordered list of its edges.
+//! A schedule as an ordered list of fault transitions.
 
-use super::kind::Flaps;
+use super::definition::FlapIntervals;
 use super::model::{Fault, Schedule};
 
-/// What happens to a fault at an edge.
+/// The kind of a fault transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Phase {
-    /// It ends. First in order: at one instant, faults that end make room for those that begin.
+pub enum TransitionKind {
+    /// The fault ends. This variant sorts first, so ends precede starts at the same instant.
     End,
-    /// A flapping link is whole for a while; the fault goes on.
+    /// The links of a flapping fault come up.
     FlapUp,
-    /// A flapping link is cut again.
+    /// The links of a flapping fault go down again.
     FlapDown,
-    /// It begins (a flapping link is cut).
-    Begin,
+    /// The fault starts. A flapping fault starts with its links down.
+    Start,
 }
 
-/// One edge of a fault.
+/// A point in time at which a fault starts, ends or flaps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Edge {
-    /// When it happens, in nanoseconds since the start of the run.
+pub struct FaultTransition {
+    /// The time, in nanoseconds since the start of the run.
     pub t_ns: u64,
-    /// What happens.
-    pub phase: Phase,
+    /// The kind of transition.
+    pub kind: TransitionKind,
     /// The fault's index in the schedule.
     pub fault: u32,
 }
 
-/// A compiled schedule: its edges in order of (time, phase, fault).
+/// A compiled schedule: all fault transitions, sorted by time, kind and fault index.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Timeline {
-    /// The edges.
-    pub edges: Vec<Edge>,
+pub struct FaultTimeline {
+    /// The sorted transitions.
+    pub transitions: Vec<FaultTransition>,
 }
 
 const NS_PER_MS: u64 = 1_000_000;
 
-impl Timeline {
-    /// Compiles a schedule. A fault without an end has none here either; its flapping goes on until `until_ms`.
-    pub fn of(schedule: &Schedule, until_ms: u64) -> Timeline {
-        let mut edges = Vec::new();
-        // When an aimed fault begins is known once its moment has come.
+impl FaultTimeline {
+    /// Compiles a schedule. An open-ended fault has no end transition, and flaps until `until_ms`.
+    pub fn from_schedule(schedule: &Schedule, until_ms: u64) -> FaultTimeline {
+        let mut transitions = Vec::new();
+        // The start time of a triggered fault is unknown until its trigger fires.
         for (fault, spec) in (0u32..).zip(&schedule.faults).filter(|(_, spec)| spec.when.is_none()) {
-            edges.extend(Timeline::edges_of(fault, spec, until_ms));
+            transitions.extend(FaultTimeline::fault_transitions(fault, spec, until_ms));
         }
-        edges.sort_unstable();
-        Timeline { edges }
+        transitions.sort_unstable();
+        FaultTimeline { transitions }
     }
 
-    /// The edges of one fault, in no order. It has this index in the schedule.
-    pub(crate) fn edges_of(fault: u32, spec: &Fault, until_ms: u64) -> Vec<Edge> {
-        let mut edges = Vec::new();
-        let mut edge = |at_ms: u64, phase| edges.push(Edge { t_ns: at_ms.saturating_mul(NS_PER_MS), phase, fault });
-        edge(spec.at_ms, Phase::Begin);
-        if let Some(Flaps { down_ms, up_ms }) = spec.kind.flaps() {
-            let end_ms = spec.ends_ms().unwrap_or(until_ms);
-            let (mut at_ms, mut cut) = (spec.at_ms, true);
+    /// Returns the transitions of the fault with index `fault`, in unspecified order.
+    pub(crate) fn fault_transitions(fault: u32, spec: &Fault, until_ms: u64) -> Vec<FaultTransition> {
+        let mut transitions = Vec::new();
+        let mut transition =
+            |at_ms: u64, kind| transitions.push(FaultTransition { t_ns: at_ms.saturating_mul(NS_PER_MS), kind, fault });
+        transition(spec.at_ms, TransitionKind::Start);
+        if let Some(FlapIntervals { down_ms, up_ms }) = spec.kind.flap_intervals() {
+            let end_ms = spec.end_ms().unwrap_or(until_ms);
+            let (mut at_ms, mut is_down) = (spec.at_ms, true);
             loop {
-                // At least 1 ms, so that a length that validation would refuse cannot make this loop endless.
-                at_ms = at_ms.saturating_add(if cut { down_ms } else { up_ms }.max(1));
+                // Advance by at least 1 ms so that the loop terminates even for invalid intervals.
+                at_ms = at_ms.saturating_add(if is_down { down_ms } else { up_ms }.max(1));
                 if at_ms >= end_ms {
                     break;
                 }
-                cut = !cut;
-                edge(at_ms, if cut { Phase::FlapDown } else { Phase::FlapUp });
+                is_down = !is_down;
+                transition(at_ms, if is_down { TransitionKind::FlapDown } else { TransitionKind::FlapUp });
             }
         }
-        if let Some(end_ms) = spec.ends_ms() {
-            edge(end_ms, Phase::End);
+        if let Some(end_ms) = spec.end_ms() {
+            transition(end_ms, TransitionKind::End);
         }
-        edges
+        transitions
     }
 
-    /// When the first fault begins, in nanoseconds.
-    pub fn first_begin_ns(&self) -> Option<u64> {
-        self.edges.first().map(|edge| edge.t_ns)
+    /// Returns the start time of the first fault, in nanoseconds.
+    pub fn first_start_ns(&self) -> Option<u64> {
+        self.transitions.first().map(|transition| transition.t_ns)
     }
 
-    /// When the last of the faults that end does so, in nanoseconds.
+    /// Returns the time of the last end transition, in nanoseconds.
     pub fn last_end_ns(&self) -> Option<u64> {
-        self.edges.iter().rev().find(|edge| edge.phase == Phase::End).map(|edge| edge.t_ns)
+        self.transitions
+            .iter()
+            .rev()
+            .find(|transition| transition.kind == TransitionKind::End)
+            .map(|transition| transition.t_ns)
     }
 }
 
-/// An upper bound of how often a schedule's flapping links go up or down, in a run of this length.
-pub fn flaps(schedule: &[Fault], duration_ms: u64) -> u64 {
-    let of = |fault: &Fault| match fault.kind.flaps() {
-        Some(Flaps { down_ms, up_ms }) => {
-            let lasts = fault.for_ms.unwrap_or(duration_ms).min(duration_ms);
-            2 * (lasts / down_ms.saturating_add(up_ms).max(1) + 1)
+/// Returns an upper bound on the number of flap transitions in a run of `duration_ms`.
+pub fn max_flap_transitions(schedule: &[Fault], duration_ms: u64) -> u64 {
+    let count = |fault: &Fault| match fault.kind.flap_intervals() {
+        Some(FlapIntervals { down_ms, up_ms }) => {
+            let duration = fault.for_ms.unwrap_or(duration_ms).min(duration_ms);
+            2 * (duration / down_ms.saturating_add(up_ms).max(1) + 1)
         }
         None => 0,
     };
-    schedule.iter().map(of).sum()
+    schedule.iter().map(count).sum()
 }
 
 impl Schedule {
-    /// Whether every fault ends by itself, so that the cluster must recover.
-    pub fn all_end(&self) -> bool {
+    /// Returns whether every fault has an end, so that the cluster is expected to recover.
+    pub fn all_faults_end(&self) -> bool {
         self.faults.iter().all(|fault| fault.for_ms.is_some())
     }
 }
@@ -105,45 +110,52 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::{FaultKind, Flapping, Kill};
+    use crate::fault::kinds::{Crash, FaultKind, Flapping};
     use crate::fault::model::{Fault, Target};
 
-    fn edges(schedule: Schedule) -> Vec<(u64, Phase, u32)> {
-        let timeline = Timeline::of(&schedule, 1000);
-        timeline.edges.iter().map(|edge| (edge.t_ns / NS_PER_MS, edge.phase, edge.fault)).collect()
+    fn transitions(schedule: Schedule) -> Vec<(u64, TransitionKind, u32)> {
+        let timeline = FaultTimeline::from_schedule(&schedule, 1000);
+        timeline
+            .transitions
+            .iter()
+            .map(|transition| (transition.t_ns / NS_PER_MS, transition.kind, transition.fault))
+            .collect()
     }
 
     fn fault(at_ms: u64, for_ms: Option<u64>, kind: FaultKind) -> Fault {
         Fault { at_ms, for_ms, kind, when: None }
     }
 
-    fn kill() -> FaultKind {
-        Kill { target: Target("n1".into()) }.into()
+    fn crash() -> FaultKind {
+        Crash { target: Target("n1".into()) }.into()
     }
 
     #[test]
-    fn edges_are_in_order_and_ends_come_before_begins() {
-        let faults = vec![fault(100, Some(50), kill()), fault(150, Some(10), kill()), fault(20, None, kill())];
+    fn transitions_are_sorted_with_ends_before_starts() {
+        let faults = vec![fault(100, Some(50), crash()), fault(150, Some(10), crash()), fault(20, None, crash())];
         let schedule = Schedule { faults };
-        assert!(!schedule.all_end());
-        use Phase::{Begin, End};
-        assert_eq!(edges(schedule), [(20, Begin, 2), (100, Begin, 0), (150, End, 0), (150, Begin, 1), (160, End, 1)]);
+        assert!(!schedule.all_faults_end());
+        use TransitionKind::{End, Start};
+        assert_eq!(
+            transitions(schedule),
+            [(20, Start, 2), (100, Start, 0), (150, End, 0), (150, Start, 1), (160, End, 1)]
+        );
     }
 
     #[test]
-    fn flapping_expands_into_inner_edges() {
+    fn flapping_expands_into_up_and_down_transitions() {
         let flapping = || Flapping { groups: Vec::new(), down_ms: 30, up_ms: 20 }.into();
-        use Phase::{Begin, End, FlapDown, FlapUp};
-        let bounded = edges(Schedule { faults: vec![fault(100, Some(90), flapping())] });
-        assert_eq!(bounded, [(100, Begin, 0), (130, FlapUp, 0), (150, FlapDown, 0), (180, FlapUp, 0), (190, End, 0)]);
-        let open = edges(Schedule { faults: vec![fault(900, None, flapping())] });
-        assert_eq!(open, [(900, Begin, 0), (930, FlapUp, 0), (950, FlapDown, 0), (980, FlapUp, 0)]);
+        use TransitionKind::{End, FlapDown, FlapUp, Start};
+        let bounded = transitions(Schedule { faults: vec![fault(100, Some(90), flapping())] });
+        assert_eq!(bounded, [(100, Start, 0), (130, FlapUp, 0), (150, FlapDown, 0), (180, FlapUp, 0), (190, End, 0)]);
+        let open = transitions(Schedule { faults: vec![fault(900, None, flapping())] });
+        assert_eq!(open, [(900, Start, 0), (930, FlapUp, 0), (950, FlapDown, 0), (980, FlapUp, 0)]);
     }
 
     #[test]
-    fn a_flap_that_would_meet_the_end_is_left_out() {
+    fn flap_at_end_time_is_omitted() {
         let flapping = Flapping { groups: Vec::new(), down_ms: 50, up_ms: 50 }.into();
-        let edges = edges(Schedule { faults: vec![fault(0, Some(50), flapping)] });
-        assert_eq!(edges, [(0, Phase::Begin, 0), (50, Phase::End, 0)]);
+        let edges = transitions(Schedule { faults: vec![fault(0, Some(50), flapping)] });
+        assert_eq!(edges, [(0, TransitionKind::Start, 0), (50, TransitionKind::End, 0)]);
     }
 }

@@ -4,9 +4,11 @@ use schism_trace::{HostId, HostSet};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A set of hosts, by name: a node (`n2`), a site (`east`: its nodes and its clients), the clients of a
-/// site (`east.clients`), the nodes of a site (`east.nodes`), or a role (`@leader`, `@follower`, and in an
-/// aimed fault `@there`), which is resolved when the fault begins and recorded in the trace.
+/// A named set of hosts.
+///
+/// A target is a node (`n2`), a site with its nodes and clients (`east`), the clients of a site (`east.clients`), the
+/// nodes of a site (`east.nodes`), or a role (`@leader`, `@follower` or, in a triggered fault, `@there`). A role is
+/// resolved when the fault starts, and the result is recorded in the trace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Target(pub String);
@@ -17,61 +19,63 @@ impl From<&str> for Target {
     }
 }
 
-/// A site by its size, as a scenario describes it.
+/// The specification of a site, as given in a scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SiteShape {
-    /// Its name.
+pub struct SiteSpec {
+    /// The site name.
     pub name: String,
-    /// How many nodes it holds.
+    /// The number of nodes.
     pub nodes: u16,
-    /// Whether clients live there (all on one host).
+    /// Whether the site has clients. They all run on one host.
     pub clients: bool,
-    /// Whether it only votes.
+    /// Whether the site is a witness, which only votes.
     pub witness: bool,
 }
 
-/// A site with its hosts.
+/// A site and its hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteHosts {
-    /// Its name.
+    /// The site name.
     pub name: String,
-    /// Its nodes, ascending.
+    /// The nodes, in ascending order.
     pub nodes: Vec<HostId>,
-    /// The host on which its clients live.
+    /// The host on which the site's clients run, if it has any.
     pub clients: Option<HostId>,
-    /// Whether it only votes and is no key's home.
+    /// Whether the site is a witness, which only votes and is not the home site of any key.
     pub witness: bool,
 }
 
-/// The hosts of a run and their names: the world, then nodes `n1`, `n2`, ... across the sites in order,
-/// then one client host (`east.clients`) for each site that has clients.
+/// The hosts and sites of a run.
+///
+/// Hosts are numbered in this order: `world`, the nodes `n1`, `n2`, ... site by site, and then one client host (such as
+/// `east.clients`) for each site that has clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topology {
     /// Host names by [`HostId`]; entry 0 is `world`.
     pub names: Vec<String>,
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: usize,
     /// The sites, in the scenario's order.
     pub sites: Vec<SiteHosts>,
 }
 
-/// A role that a target may name.
+/// A role that can be the target of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, strum::IntoStaticStr, strum::VariantArray)]
 #[strum(prefix = "@", serialize_all = "snake_case")]
 pub enum TargetRole {
-    /// `@leader`: the node that most recently became primary (of the whole key space, if there are several primaries).
+    /// `@leader`: the node that most recently became leader of the whole key space.
     Leader,
     /// `@follower`: a node that is up and is not the leader.
     Follower,
-    /// `@there`: the node at which the event was that an aimed fault waited for.
+    /// `@there`: the node on which the fault's trigger event occurred.
     There,
 }
 
 impl TargetRole {
-    /// Every role.
+    /// All roles.
     pub const ALL: &'static [TargetRole] = <TargetRole as strum::VariantArray>::VARIANTS;
 
-    /// The name in scenario files.
+    /// Returns the name used in scenario files.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -83,103 +87,108 @@ impl fmt::Display for TargetRole {
     }
 }
 
-/// What a target stands for.
+/// The result of resolving a [`Target`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Resolved {
-    /// These hosts, always.
+pub enum ResolvedTarget {
+    /// A fixed set of hosts.
     Hosts(HostSet),
-    /// The host that holds this role when the fault begins.
+    /// The host that holds this role when the fault starts.
     Role(TargetRole),
 }
 
-/// A target that names nothing.
+/// The error for a target that is not a known node, site or role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{name}` names no node, site or role; allowed: {}", .allowed.join(", "))]
+#[error("unknown node, site or role `{name}`; allowed: {}", .allowed.join(", "))]
 pub struct UnknownTarget {
-    /// What was written.
+    /// The unknown name.
     pub name: String,
-    /// What could have been written.
+    /// The valid names.
     pub allowed: Vec<String>,
 }
 
 impl Topology {
-    /// The most hosts, the world included: a [`HostSet`] is one word, and every link costs time at every tick.
+    /// The maximum number of hosts, including `world`. A [`HostSet`] is one 64-bit word, and every link adds to the
+    /// cost of a tick.
     pub const MAX_HOSTS: usize = 64;
 
-    /// Numbers the hosts of these sites.
+    /// Creates a topology by numbering the hosts of the given sites.
     ///
     /// # Panics
-    /// With [`Topology::MAX_HOSTS`] hosts or more; scenarios are checked before.
-    pub fn of(shapes: impl IntoIterator<Item = SiteShape>) -> Topology {
+    /// Panics if the sites have [`Topology::MAX_HOSTS`] or more hosts in total. Scenario validation rules this out.
+    pub fn from_sites(specs: impl IntoIterator<Item = SiteSpec>) -> Topology {
         let mut topology = Topology { names: vec!["world".into()], nodes: 0, sites: Vec::new() };
-        let mut homes = Vec::new();
-        for shape in shapes {
-            let nodes = (0..shape.nodes).map(|_| {
+        let mut client_flags = Vec::new();
+        for spec in specs {
+            let nodes = (0..spec.nodes).map(|_| {
                 topology.nodes += 1;
                 topology.names.push(format!("n{}", topology.nodes));
                 HostId(topology.nodes as u16)
             });
             let nodes = nodes.collect();
-            topology.sites.push(SiteHosts { name: shape.name, nodes, clients: None, witness: shape.witness });
-            homes.push(shape.clients);
+            topology.sites.push(SiteHosts { name: spec.name, nodes, clients: None, witness: spec.witness });
+            client_flags.push(spec.clients);
         }
-        for (site, has_clients) in topology.sites.iter_mut().zip(homes) {
+        for (site, has_clients) in topology.sites.iter_mut().zip(client_flags) {
             if has_clients {
                 site.clients = Some(HostId(topology.names.len() as u16));
                 topology.names.push(format!("{}.clients", site.name));
             }
         }
-        assert!(topology.names.len() <= Topology::MAX_HOSTS, "at most {} hosts", Topology::MAX_HOSTS - 1);
+        assert!(
+            topology.names.len() <= Topology::MAX_HOSTS,
+            "a topology can have at most {} hosts",
+            Topology::MAX_HOSTS - 1
+        );
         topology
     }
 
-    /// How many hosts there are, the world included: the length of a table by [`HostId`].
-    pub fn hosts(&self) -> usize {
+    /// Returns the number of hosts including `world`, which is the length of a table indexed by [`HostId`].
+    pub fn host_count(&self) -> usize {
         self.names.len()
     }
 
-    /// The name of a host.
+    /// Returns the name of `host`, or `?` if it is unknown.
     pub fn name(&self, host: HostId) -> &str {
         self.names.get(host.index()).map_or("?", String::as_str)
     }
 
-    /// The host called `name`, if there is one (the world is none).
+    /// Returns the host called `name`, if any. `world` is never returned.
     pub fn host(&self, name: &str) -> Option<HostId> {
         let index = self.names.iter().skip(1).position(|known| known == name)?;
         Some(HostId(index as u16 + 1))
     }
 
-    /// The nodes, ascending.
+    /// Returns the node IDs in ascending order.
     pub fn node_ids(&self) -> impl Iterator<Item = HostId> + use<> {
         (1..=self.nodes as u16).map(HostId)
     }
 
-    /// The client hosts, ascending, with their site's index.
+    /// Returns the client hosts in ascending order, each with the index of its site.
     pub fn client_hosts(&self) -> impl Iterator<Item = (usize, HostId)> + '_ {
         self.sites.iter().enumerate().filter_map(|(index, site)| Some((index, site.clients?)))
     }
 
-    /// All nodes.
+    /// Returns the set of all nodes.
     pub fn all_nodes(&self) -> HostSet {
         self.node_ids().collect()
     }
 
-    /// All client hosts.
+    /// Returns the set of all client hosts.
     pub fn all_clients(&self) -> HostSet {
         self.client_hosts().map(|(_, host)| host).collect()
     }
 
-    /// All hosts: nodes and client hosts.
-    pub fn all(&self) -> HostSet {
+    /// Returns the set of all nodes and client hosts.
+    pub fn all_hosts(&self) -> HostSet {
         self.all_nodes().union(self.all_clients())
     }
 
-    /// The index in [`Topology::sites`] of this host's site.
+    /// Returns the index in [`Topology::sites`] of the site that contains `host`.
     pub fn site_of(&self, host: HostId) -> Option<usize> {
         self.sites.iter().position(|site| site.nodes.contains(&host) || site.clients == Some(host))
     }
 
-    /// Every valid target, roles last.
+    /// Returns all valid target names, with roles last.
     pub(crate) fn target_names(&self) -> Vec<String> {
         let mut names: Vec<String> = self.names[1..=self.nodes].to_vec();
         for site in &self.sites {
@@ -194,11 +203,11 @@ impl Topology {
     /// Resolves a target.
     ///
     /// # Errors
-    /// If it names nothing; the error lists what it could have named.
-    pub fn resolve(&self, target: &Target) -> Result<Resolved, UnknownTarget> {
+    /// Returns an error that lists the valid names if `target` is unknown.
+    pub fn resolve(&self, target: &Target) -> Result<ResolvedTarget, UnknownTarget> {
         let name = target.0.as_str();
         if let Some(role) = TargetRole::ALL.iter().copied().find(|role| role.name() == name) {
-            return Ok(Resolved::Role(role));
+            return Ok(ResolvedTarget::Role(role));
         }
         let hosts = self.sites.iter().find_map(|site| {
             let nodes: HostSet = site.nodes.iter().copied().collect();
@@ -209,8 +218,8 @@ impl Topology {
             }
         });
         hosts
-            .or_else(|| self.host(name).map(HostSet::one))
-            .map(Resolved::Hosts)
+            .or_else(|| self.host(name).map(HostSet::singleton))
+            .map(ResolvedTarget::Hosts)
             .ok_or_else(|| UnknownTarget { name: name.to_string(), allowed: self.target_names() })
     }
 }
@@ -219,21 +228,22 @@ impl Topology {
 pub(crate) mod tests {
     use super::*;
 
-    /// Sites east (3 nodes) and west (2 nodes), clients in both: hosts 1..=5, then 6 and 7.
+    /// Returns a topology with sites east (3 nodes) and west (2 nodes). The nodes are hosts 1 to 5, and the client
+    /// hosts are 6 and 7.
     pub(crate) fn two_sites() -> Topology {
-        let site = |name: &str, nodes| SiteShape { name: name.into(), nodes, clients: true, witness: false };
-        Topology::of([site("east", 3), site("west", 2)])
+        let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, clients: true, witness: false };
+        Topology::from_sites([site("east", 3), site("west", 2)])
     }
 
     fn hosts(topology: &Topology, name: &str) -> Vec<u16> {
         match topology.resolve(&Target(name.into())).unwrap() {
-            Resolved::Hosts(set) => set.iter().map(|host| host.0).collect(),
-            Resolved::Role(role) => panic!("{role} is a role"),
+            ResolvedTarget::Hosts(set) => set.iter().map(|host| host.0).collect(),
+            ResolvedTarget::Role(role) => panic!("{role} is a role"),
         }
     }
 
     #[test]
-    fn names_lead_to_hosts() {
+    fn targets_resolve_to_hosts() {
         let topology = two_sites();
         assert_eq!(topology.names, ["world", "n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"]);
         assert_eq!(hosts(&topology, "n4"), [4]);
@@ -241,17 +251,17 @@ pub(crate) mod tests {
         assert_eq!(hosts(&topology, "west.nodes"), [4, 5]);
         assert_eq!(hosts(&topology, "west.clients"), [7]);
         let leader = topology.resolve(&Target("@leader".into()));
-        assert_eq!(leader, Ok(Resolved::Role(TargetRole::Leader)));
+        assert_eq!(leader, Ok(ResolvedTarget::Role(TargetRole::Leader)));
         assert_eq!(topology.site_of(HostId(7)), Some(1));
     }
 
     #[test]
-    fn an_unknown_name_is_told_what_is_allowed() {
+    fn unknown_target_error_lists_valid_names() {
         let error = two_sites().resolve(&Target("n6".into())).unwrap_err().to_string();
         assert_eq!(
             error,
-            "`n6` names no node, site or role; allowed: n1, n2, n3, n4, n5, east, east.nodes, east.clients, \
-             west, west.nodes, west.clients, @leader, @follower, @there"
+            "unknown node, site or role `n6`; allowed: n1, n2, n3, n4, n5, east, east.nodes, east.clients, west, \
+             west.nodes, west.clients, @leader, @follower, @there"
         );
         assert!(two_sites().resolve(&Target("world".into())).is_err());
     }

@@ -1,5 +1,6 @@
-//! The connector of `hyper_util`'s pooled client. A module of its own, because that client asks for sockets of the
-//! operating system, which a build for WebAssembly has not.
+//! A connector for `hyper_util`'s pooled client.
+//!
+//! This is a separate module because that client depends on OS sockets, which are unavailable in WebAssembly builds.
 
 use super::Host;
 use super::stream::Stream;
@@ -10,20 +11,21 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Connects to the host and port of a URI: `http://n2:8080/`, port 80 if there is none.
+/// A connector that opens a simulated stream to the host and port of a URI, such as `http://n2:8080/`. The default port
+/// is 80.
 #[derive(Debug, Clone)]
-pub struct Connector {
+pub struct HttpConnector {
     host: Host,
 }
 
-impl Connector {
-    /// Connections from `host`.
-    pub fn new(host: Host) -> Connector {
-        Connector { host }
+impl HttpConnector {
+    /// Creates a connector that connects from `host`.
+    pub fn new(host: Host) -> HttpConnector {
+        HttpConnector { host }
     }
 }
 
-impl tower_service::Service<hyper::Uri> for Connector {
+impl tower_service::Service<hyper::Uri> for HttpConnector {
     type Response = TokioIo<Stream>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<TokioIo<Stream>>> + Send>>;
@@ -35,8 +37,8 @@ impl tower_service::Service<hyper::Uri> for Connector {
     fn call(&mut self, uri: hyper::Uri) -> Self::Future {
         let host = self.host.clone();
         Box::pin(async move {
-            let nameless = || io::Error::new(io::ErrorKind::InvalidInput, format!("`{uri}` names no host"));
-            let to = uri.host().ok_or_else(nameless)?;
+            let missing_host = || io::Error::new(io::ErrorKind::InvalidInput, format!("URI `{uri}` has no host"));
+            let to = uri.host().ok_or_else(missing_host)?;
             host.connect(to, uri.port_u16().unwrap_or(80)).await.map(TokioIo::new)
         })
     }

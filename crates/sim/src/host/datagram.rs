@@ -1,66 +1,66 @@
-//! Datagrams between hosts: what UDP is to the programs at its ends.
+//! UDP-like datagrams between hosts.
 //!
-//! A datagram arrives once, twice, late or never ([`super::link`] says when), and the sender does not learn which. A
-//! datagram that arrives at a port without a listener is lost. Not modelled: size limits, fragments, port-unreachable
-//! messages.
+//! A datagram may be delivered once, twice, late or never (see [`super::link`]), and the sender is not told which. A
+//! datagram sent to an unbound port is dropped. Size limits, fragmentation and ICMP port-unreachable messages are not
+//! modelled.
 
-use super::carrier::{Body, Letter};
-use super::fabric::Sending;
-use super::link::Policy;
-pub use super::mailbox::Datagram;
-use super::mailbox::Mailbox;
+pub use super::datagram_table::Datagram;
+use super::datagram_table::Mailbox;
+use super::fabric::OutgoingMessage;
+use super::link::DeliveryPolicy;
+use super::network::{MessageBody, MessageMeta};
 use super::{Host, lock};
 use schism_trace::{DropReason, HostId, MessageKind};
 use std::io;
 use std::sync::Arc;
 
-/// The kind under which datagrams are recorded and hit by faults.
-const CLASS: MessageKind = MessageKind::Other;
-/// The first port given to sockets that ask for any free one.
-const EPHEMERAL: u16 = 32_768;
+/// The message kind of datagrams in traces and fault filters.
+const MESSAGE_KIND: MessageKind = MessageKind::Other;
+/// The first ephemeral port.
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// A datagram under way to a port.
-struct Addressed {
+/// A datagram in flight and its destination port.
+struct AddressedDatagram {
     port: u16,
     datagram: Datagram,
 }
 
-impl Body for Addressed {
-    fn arrive(self: Arc<Self>, at: &Host, letter: &Letter) {
+impl MessageBody for AddressedDatagram {
+    fn on_delivery(self: Arc<Self>, at: &Host, meta: &MessageMeta) {
         let fabric = at.fabric();
         match lock(&fabric.datagrams().0).bound.get(&(at.id(), self.port)) {
             Some(mailbox) => {
-                lock(&mailbox.arrived).push_back((*letter, self.datagram.clone()));
+                lock(&mailbox.arrived).push_back((*meta, self.datagram.clone()));
                 mailbox.changed.notify_one();
             }
-            None => fabric.recorder().record(letter.from, letter.dropped(DropReason::Connection)),
+            None => fabric.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
         }
     }
 }
 
-/// A socket bound to a port of a host.
-pub struct Socket {
+/// A datagram socket bound to a port of a host.
+pub struct DatagramSocket {
     host: Host,
     port: u16,
     mailbox: Arc<Mailbox>,
 }
 
 impl Host {
-    /// Binds a socket to a port of this host; `None`: to any free port.
+    /// Binds a datagram socket to `port`, or to a free ephemeral port if `port` is `None`.
     ///
     /// # Errors
-    /// `AddrInUse` when the port is taken, or all are.
-    pub fn datagrams(&self, port: Option<u16>) -> io::Result<Socket> {
+    /// Returns `AddrInUse` if the port is already bound or no port is free.
+    pub fn bind_datagram_socket(&self, port: Option<u16>) -> io::Result<DatagramSocket> {
         let mut table = lock(&self.fabric().datagrams().0);
         let in_use = || io::Error::from(io::ErrorKind::AddrInUse);
         let port = match port {
             Some(port) => port,
             None => {
-                let first = table.next.get(&self.id()).copied().unwrap_or(EPHEMERAL);
-                let ports = (first..=u16::MAX).chain(EPHEMERAL..first);
+                let first = table.next.get(&self.id()).copied().unwrap_or(FIRST_EPHEMERAL_PORT);
+                let ports = (first..=u16::MAX).chain(FIRST_EPHEMERAL_PORT..first);
                 let free = ports.into_iter().find(|port| !table.bound.contains_key(&(self.id(), *port)));
                 let port = free.ok_or_else(in_use)?;
-                table.next.insert(self.id(), port.checked_add(1).unwrap_or(EPHEMERAL));
+                table.next.insert(self.id(), port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT));
                 port
             }
         };
@@ -69,31 +69,38 @@ impl Host {
         }
         let mailbox = Arc::<Mailbox>::default();
         table.bound.insert((self.id(), port), mailbox.clone());
-        Ok(Socket { host: self.clone(), port, mailbox })
+        Ok(DatagramSocket { host: self.clone(), port, mailbox })
     }
 }
 
-impl Socket {
-    /// The port that it is bound to.
+impl DatagramSocket {
+    /// Returns the local port.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Sends a datagram to a port of a host.
+    /// Sends a datagram to the given host and port.
     pub fn send(&self, bytes: &[u8], (to, port): (HostId, u16)) {
         let (fabric, from) = (self.host.fabric(), self.host.id());
-        let sent = fabric.send(Sending { from, to, class: CLASS, cause: None, payload: bytes, place: None });
+        let sent = fabric.send(OutgoingMessage {
+            from,
+            to,
+            class: MESSAGE_KIND,
+            cause: None,
+            payload: bytes,
+            attempt_number: None,
+        });
         let datagram = Datagram { from: (from, self.port), bytes: bytes.to_vec() };
-        fabric.carry(sent, Policy::Datagram, Arc::new(Addressed { port, datagram }));
+        fabric.transmit(sent, DeliveryPolicy::Datagram, Arc::new(AddressedDatagram { port, datagram }));
     }
 
-    /// The next datagram.
+    /// Waits for the next datagram.
     pub async fn receive(&self) -> Datagram {
         loop {
             let first = lock(&self.mailbox.arrived).pop_front();
             match first {
-                Some((letter, datagram)) => {
-                    self.host.record(letter.delivered());
+                Some((meta, datagram)) => {
+                    self.host.record(meta.deliver_event());
                     return datagram;
                 }
                 None => self.mailbox.changed.notified().await,
@@ -102,7 +109,7 @@ impl Socket {
     }
 }
 
-impl Drop for Socket {
+impl Drop for DatagramSocket {
     fn drop(&mut self) {
         lock(&self.host.fabric().datagrams().0).bound.remove(&(self.host.id(), self.port));
     }

@@ -1,4 +1,5 @@
-//! A block device: what a node's data lies on. Simulated in [`disk`](super::disk), or one of those here.
+//! The block device interface, with in-memory and file-backed implementations. See [`disk`](super::disk) for the
+//! simulated one.
 
 use super::lock;
 use std::fmt::Debug;
@@ -6,60 +7,63 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::sync::Mutex;
 
-/// Bytes that a process reads and writes. A database that brings a trait of its own for that gets a few lines around this one
-/// (`crates/experiments/tests/databases.rs` has them for redb).
+/// A byte-addressable storage device.
+///
+/// A database with its own storage trait needs only a thin adapter. See `crates/experiments/tests/databases.rs` for a
+/// redb example.
 pub trait BlockDevice: Debug + Send + Sync + 'static {
-    /// How many bytes it has.
+    /// Returns the size of the device in bytes.
     ///
     /// # Errors
-    /// As with all of these: when the device fails, or the process that has opened it is dead.
+    /// Returns an error if the device fails or the process that opened it has crashed. This applies to all methods of
+    /// this trait.
     fn len(&self) -> io::Result<u64>;
 
-    /// Whether it has none.
+    /// Returns whether the size of the device is zero.
     ///
     /// # Errors
-    /// As [`BlockDevice::len`].
+    /// Returns an error if [`BlockDevice::len`] fails.
     fn is_empty(&self) -> io::Result<bool> {
         self.len().map(|bytes| bytes == 0)
     }
 
-    /// Fills `out` with the bytes from `offset` on.
+    /// Fills `out` with the bytes starting at `offset`.
     ///
     /// # Errors
-    /// Also when there are fewer.
+    /// Returns an error if the device fails or the range extends past its end.
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
 
-    /// Cuts its end off, or adds zeros there.
+    /// Truncates the device, or extends it with zeros, to `length` bytes.
     ///
     /// # Errors
-    /// Also when it is full.
+    /// Returns an error if the device fails or is full.
     fn set_len(&self, length: u64) -> io::Result<()>;
 
-    /// Makes durable what was written.
+    /// Makes all earlier writes durable.
     ///
     /// # Errors
-    /// Then some of it may be durable.
+    /// Returns an error if the device fails. Some of the writes may still have become durable.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Writes bytes from `offset` on. They are not durable yet.
+    /// Writes `bytes` at `offset`. The write is not durable until the next sync.
     ///
     /// # Errors
-    /// Also when it is full.
+    /// Returns an error if the device fails or is full.
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// A device in memory.
+/// An in-memory block device.
 #[derive(Debug, Default)]
-pub struct InMemory(Mutex<Vec<u8>>);
+pub struct MemoryDevice(Mutex<Vec<u8>>);
 
-impl InMemory {
-    /// A device that holds these bytes.
-    pub fn new(bytes: Vec<u8>) -> InMemory {
-        InMemory(Mutex::new(bytes))
+impl MemoryDevice {
+    /// Creates a device with the given content.
+    pub fn new(bytes: Vec<u8>) -> MemoryDevice {
+        MemoryDevice(Mutex::new(bytes))
     }
 }
 
-impl BlockDevice for InMemory {
+impl BlockDevice for MemoryDevice {
     fn len(&self) -> io::Result<u64> {
         Ok(lock(&self.0).len() as u64)
     }
@@ -88,22 +92,22 @@ impl BlockDevice for InMemory {
     }
 }
 
-/// A file as a device. Only one process has it at a time.
+/// A block device backed by an exclusively locked file.
 #[derive(Debug)]
-pub struct OnFile(Mutex<File>);
+pub struct FileDevice(Mutex<File>);
 
-impl OnFile {
-    /// Takes a file that is open for reading and writing.
+impl FileDevice {
+    /// Locks and wraps a file that is open for reading and writing.
     ///
     /// # Errors
-    /// When another process has it.
-    pub fn new(file: File) -> io::Result<OnFile> {
+    /// Returns an error if the file cannot be locked, for example because another process holds the lock.
+    pub fn new(file: File) -> io::Result<FileDevice> {
         file.try_lock()?;
-        Ok(OnFile(Mutex::new(file)))
+        Ok(FileDevice(Mutex::new(file)))
     }
 }
 
-impl BlockDevice for OnFile {
+impl BlockDevice for FileDevice {
     fn len(&self) -> io::Result<u64> {
         Ok(lock(&self.0).metadata()?.len())
     }

@@ -1,28 +1,29 @@
-//! A node's disk: a simulated block device as a [`BlockDevice`].
+//! A node's simulated disk, exposed as a [`BlockDevice`].
 //!
-//! What a power loss leaves of it is the business of [`schism_disk`], which the file system for real processes (`crates/files`) is
-//! made of, too. A **process kill** leaves what was written: the operating system will write it. A **power loss** takes back what
-//! was not durable; if it tears, some of the unsynced writes reach the disk all the same, by sectors, and so does some of the write
-//! that is under way. Either way the dead process's handle is dead too.
-//! A database may flush when it is dropped: if the process's destructors could still write, a power loss would be a clean
-//! shutdown.
+//! The crash model comes from [`schism_disk`], which the simulated file system (`crates/files`) also uses. A **process
+//! crash** keeps all writes, because the operating system still flushes them. A **power loss** discards writes that
+//! were not durable. If it tears writes, some sectors of the unsynced writes and of the write in flight still reach the
+//! disk.
 //!
-//! Where the host is a process of the operating system, its disk is a file of the machine's, without faults.
+//! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
+//! loss into a clean shutdown.
 //!
-//! A sync takes no time here, since a database may call it from the middle of a commit. Instead the writer waits for
-//! [`Host::disk_latency`] *before* it syncs, so that the power can go between the write and the sync.
+//! If the host is a real process, its disk is a real file without fault injection.
+//!
+//! A sync takes no simulated time, because a database may call it synchronously during a commit. Instead, the writer
+//! waits for [`Host::disk_latency`] *before* it syncs, so that power can be lost between the write and the sync.
 
-use super::device::{BlockDevice, InMemory, OnFile};
+use super::data_dir::DataDir;
+use super::device::{BlockDevice, FileDevice, MemoryDevice};
+use super::external_io::ExternalIo;
 use super::fabric::Fabric;
-use super::folder::Folder;
-use super::outside::Outside;
 use super::{Host, lock};
-use crate::fault::fold::DiskState;
-use schism_disk::faults::{Counter, Fate};
-use schism_disk::file::File as Content;
-use schism_disk::promise::{Promise, Reached};
+use crate::fault::active_faults::DiskState;
+use schism_disk::crash_model::{CrashModel, DurableHorizon};
+use schism_disk::faults::{IoOutcome, OperationCounter};
+use schism_disk::file::SimFile as Content;
 use schism_trace::rng;
-use schism_trace::{HostId, What};
+use schism_trace::{EventKind, HostId};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
@@ -31,55 +32,55 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// How long a sync takes on a healthy disk.
-const SYNC: Duration = Duration::from_millis(1);
+/// The latency of a sync on a healthy disk.
+const SYNC_LATENCY: Duration = Duration::from_millis(1);
 
-/// The disk of a host. It outlives the host's processes.
+/// The disk of a host, which outlives the host's processes.
 pub(super) struct Disk {
     host: HostId,
     fabric: Arc<Fabric>,
     state: Mutex<State>,
-    /// What it holds for those who want files.
-    pub(super) folder: Folder,
+    /// The data directory, for services that use files.
+    pub(super) data_dir: DataDir,
 }
 
 #[derive(Default)]
 struct State {
-    /// All that is on it. The moments of changes are the numbers of operations.
+    /// The content. Changes are timestamped with operation numbers.
     content: Content,
-    counter: Counter,
+    counter: OperationCounter,
     /// The last operation that made everything durable.
     synced: u64,
-    /// The number of the process that may use the disk; handles of earlier ones are dead.
+    /// The number of the process that may use the disk. Handles of earlier processes are invalid.
     process: u64,
-    /// Reads so far.
+    /// The number of reads so far.
     reads: u64,
-    /// Whether the power is gone.
+    /// Whether the disk has lost power.
     is_off: bool,
-    /// Whether a sync was reported and not done, and none was done since.
-    has_lied: bool,
+    /// Whether the most recent sync reported success without persisting data.
+    has_lost_sync: bool,
 }
 
 impl State {
-    /// The process has died: its handle is dead.
+    /// Invalidates the handles of the current process.
     fn detach(&mut self) {
         self.process += 1;
-        self.counter.process_begins();
+        self.counter.reset_write_position();
     }
 }
 
 impl Disk {
     pub(super) fn new(host: HostId, fabric: Arc<Fabric>) -> Disk {
-        Disk { host, fabric: fabric.clone(), state: Mutex::default(), folder: Folder::new(host, fabric) }
+        Disk { host, fabric: fabric.clone(), state: Mutex::default(), data_dir: DataDir::new(host, fabric) }
     }
 
-    /// The process has died.
+    /// Detaches the disk from a crashed process.
     pub(super) fn detach(&self) {
         lock(&self.state).detach();
-        self.folder.detach();
+        self.data_dir.detach();
     }
 
-    /// The power goes.
+    /// Simulates a power loss.
     fn power_off(&self, torn: bool) {
         let mut guard = lock(&self.state);
         let state = &mut *guard;
@@ -87,103 +88,104 @@ impl Disk {
         if std::mem::replace(&mut state.is_off, true) {
             return;
         }
-        let (now, reached) = (state.counter.operations(), Reached::synced(state.synced));
+        let (now, reached) = (state.counter.operations(), DurableHorizon::synced_at(state.synced));
         let seed = torn.then(|| rng::hash(self.fabric.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
-        let lost = state.content.lose(&seed.map_or(reached, |seed| reached.torn(seed, now)), seed) as u32;
+        let lost =
+            state.content.lose_power(&seed.map_or(reached, |seed| reached.with_torn_journal(seed, now)), seed) as u32;
         drop(guard);
-        let lost = lost + self.folder.power_off();
-        self.fabric.recorder().record(self.host, What::PowerOff { lost });
+        let lost = lost + self.data_dir.power_off();
+        self.fabric.recorder().record(self.host, EventKind::PowerOff { lost });
     }
 
-    /// A process starts, on a disk that has power.
+    /// Restores power before a process starts.
     pub(super) fn power_on(&self) {
         lock(&self.state).is_off = false;
-        self.folder.power_on();
+        self.data_dir.power_on();
     }
 
     fn faults(&self) -> DiskState {
         self.fabric.with_active(|active| active.disk(self.host))
     }
 
-    /// Counts a write or sync, and says what becomes of it. `written`: where, if bytes are written.
-    fn count(&self, faults: &DiskState, written: Option<Range<u64>>) -> Fate {
-        let errors: BTreeMap<u32, u64> = match faults.fails_singly {
+    /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
+    fn count(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
+        let errors: BTreeMap<u32, u64> = match faults.has_single_errors {
             true => self.fabric.with_active(|active| active.disk_errors(self.host).collect()),
             false => BTreeMap::new(),
         };
         let mut state = lock(&self.state);
-        state.counter.changed(&errors, faults.power_at);
-        state.counter.count(written.map(|range| (0, range)))
+        state.counter.set_faults(&errors, faults.power_at);
+        state.counter.record(written.map(|range| (0, range)))
     }
 
-    /// Has happen what becomes of an operation.
-    fn meet(&self, fate: Fate, faults: &DiskState) -> io::Result<()> {
-        match fate {
-            Fate::Done => Ok(()),
-            Fate::Fails => {
-                self.fabric.disk_failed(self.host);
-                Err(io::Error::other("the disk failed once (simulated)"))
+    /// Applies the outcome of an operation.
+    fn apply_outcome(&self, outcome: IoOutcome, faults: &DiskState) -> io::Result<()> {
+        match outcome {
+            IoOutcome::Done => Ok(()),
+            IoOutcome::Failed => {
+                self.fabric.report_disk_failure(self.host);
+                Err(io::Error::other("simulated transient disk failure"))
             }
-            Fate::PowerGoes => {
+            IoOutcome::PowerLost => {
                 self.power_off(faults.torn);
-                faults.power_at.iter().for_each(|at| self.fabric.processes().strike(at.whose));
-                Err(io::Error::other("the power has gone (simulated)"))
+                faults.power_at.iter().for_each(|at| self.fabric.processes().push_power_loss(at.fault_id));
+                Err(io::Error::other("simulated power loss"))
             }
         }
     }
 }
 
-/// The disk, as opened by one process.
+/// A process's handle to its host's disk.
 #[derive(Debug, Clone)]
 pub enum DiskFile {
     /// A simulated disk.
-    Simulated(Handle),
-    /// A file of the machine's; or why it cannot be opened, as a file or because another process has it.
-    Real(Result<Arc<OnFile>, Arc<str>>),
+    Simulated(SimulatedDiskHandle),
+    /// A real file, or the reason why it could not be opened or locked.
+    Real(Result<Arc<FileDevice>, Arc<str>>),
 }
 
-/// A simulated disk, as opened by one process.
+/// A process's handle to a simulated disk.
 #[derive(Clone)]
-pub struct Handle {
+pub struct SimulatedDiskHandle {
     disk: Arc<Disk>,
     process: u64,
 }
 
-impl std::fmt::Debug for Handle {
+impl std::fmt::Debug for SimulatedDiskHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "DiskFile({})", self.disk.host)
     }
 }
 
-impl Handle {
-    /// The active disk faults; an error if this handle is dead or the disk does not answer.
-    fn usable(&self) -> io::Result<DiskState> {
+impl SimulatedDiskHandle {
+    /// Returns the active disk faults, or an error if the handle is invalid or the disk is failing.
+    fn check_usable(&self) -> io::Result<DiskState> {
         if lock(&self.disk.state).process != self.process {
-            return Err(io::Error::other("the process has died (simulated)"));
+            return Err(io::Error::other("simulated process crash"));
         }
         let faults = self.disk.faults();
         if faults.fails {
-            self.disk.fabric.disk_failed(self.disk.host);
-            return Err(io::Error::other("the disk failed (simulated)"));
+            self.disk.fabric.report_disk_failure(self.disk.host);
+            return Err(io::Error::other("simulated disk failure"));
         }
         Ok(faults)
     }
 
-    /// Counts a change that needs the disk to have `end` bytes, and makes it. `written`: where, if bytes are written.
+    /// Counts and applies a change that needs a disk of at least `end` bytes. `written` is the byte range of a write.
     fn change(&self, end: u64, written: Option<Range<u64>>, change: impl FnOnce(&mut Content, u64)) -> io::Result<()> {
-        let faults = self.usable()?;
+        let faults = self.check_usable()?;
         if faults.full && end > lock(&self.disk.state).content.length() {
-            self.disk.fabric.disk_failed(self.disk.host);
+            self.disk.fabric.report_disk_failure(self.disk.host);
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
-        let fate = self.disk.count(&faults, written);
-        // Of what is under way when the power goes, a disk that tears may get some.
-        if fate == Fate::Done || fate == Fate::PowerGoes && faults.torn {
+        let outcome = self.disk.count(&faults, written);
+        // With torn writes, part of the write in flight at the power loss may reach the disk.
+        if outcome == IoOutcome::Done || outcome == IoOutcome::PowerLost && faults.torn {
             let mut state = lock(&self.disk.state);
             let now = state.counter.operations();
             change(&mut state.content, now);
         }
-        self.disk.meet(fate, &faults)
+        self.disk.apply_outcome(outcome, &faults)
     }
 }
 
@@ -192,15 +194,15 @@ impl DiskFile {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
         let backend = file
             .map_err(|error| error.to_string())
-            .and_then(|file| OnFile::new(file).map(Arc::new).map_err(|error| error.to_string()));
-        DiskFile::Real(backend.map_err(|why| format!("{}: {why}", path.display()).into()))
+            .and_then(|file| FileDevice::new(file).map(Arc::new).map_err(|error| error.to_string()));
+        DiskFile::Real(backend.map_err(|reason| format!("{}: {reason}", path.display()).into()))
     }
 
     fn device(&self) -> io::Result<&dyn BlockDevice> {
         match self {
             DiskFile::Simulated(handle) => Ok(handle),
             DiskFile::Real(Ok(file)) => Ok(&**file),
-            DiskFile::Real(Err(why)) => Err(io::Error::other(why.to_string())),
+            DiskFile::Real(Err(reason)) => Err(io::Error::other(reason.to_string())),
         }
     }
 }
@@ -227,14 +229,14 @@ impl BlockDevice for DiskFile {
     }
 }
 
-impl BlockDevice for Handle {
+impl BlockDevice for SimulatedDiskHandle {
     fn len(&self) -> io::Result<u64> {
-        self.usable()?;
+        self.check_usable()?;
         Ok(lock(&self.disk.state).content.length())
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let faults = self.usable()?;
+        let faults = self.check_usable()?;
         let mut state = lock(&self.disk.state);
         let length = out.len() as u64;
         if offset + length > state.content.length() {
@@ -245,34 +247,34 @@ impl BlockDevice for Handle {
         out.copy_from_slice(&bytes);
         state.reads += 1;
         if faults.corrupt_ppm > 0 && !out.is_empty() {
-            let draw = rng::hash(self.disk.fabric.seed(), &[0x6269_7473, u64::from(self.disk.host.0), state.reads]);
-            if rng::happens(draw, faults.corrupt_ppm) {
-                let bit = rng::below(rng::hash(draw, &[1]), out.len() as u64 * 8) as usize;
+            let sample = rng::hash(self.disk.fabric.seed(), &[0x6269_7473, u64::from(self.disk.host.0), state.reads]);
+            if rng::bernoulli(sample, faults.corrupt_ppm) {
+                let bit = rng::scale_below(rng::hash(sample, &[1]), out.len() as u64 * 8) as usize;
                 out[bit / 8] ^= 1 << (bit % 8);
-                self.disk.fabric.disk_failed(self.disk.host);
+                self.disk.fabric.report_disk_failure(self.disk.host);
             }
         }
         Ok(())
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        // The length goes the way of a file system's journal: before all that is written later, or not at all.
-        self.change(length, None, |content, now| content.set_length(length, Promise::Ext4, now))
+        // As with a journalling file system, a length change is durable before any later write, or not at all.
+        self.change(length, None, |content, now| content.set_length(length, CrashModel::Ext4, now))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let faults = self.usable()?;
-        let fate = self.disk.count(&faults, None);
-        self.disk.meet(fate, &faults)?;
+        let faults = self.check_usable()?;
+        let outcome = self.disk.count(&faults, None);
+        self.disk.apply_outcome(outcome, &faults)?;
         let mut state = lock(&self.disk.state);
-        let writes = state.content.unsynced() as u32;
-        state.has_lied = faults.loses_syncs;
+        let writes = state.content.unsynced_count() as u32;
+        state.has_lost_sync = faults.loses_syncs;
         if !faults.loses_syncs {
             state.content.sync();
             state.synced = state.counter.operations();
         }
         drop(state);
-        self.disk.fabric.recorder().record(self.disk.host, What::Sync { writes });
+        self.disk.fabric.recorder().record(self.disk.host, EventKind::Sync { writes });
         Ok(())
     }
 
@@ -283,76 +285,79 @@ impl BlockDevice for Handle {
 }
 
 impl Host {
-    /// This host's disk, for the process that runs now. The handles of other processes fail on every call.
+    /// Opens this host's disk for the current process. Handles opened by earlier processes fail on every call.
     pub fn disk(&self) -> DiskFile {
-        if let Some(Outside { disk: Some(path), .. }) = self.fabric().outside() {
+        if let Some(ExternalIo { disk: Some(path), .. }) = self.fabric().external_io() {
             return DiskFile::open(path);
         }
         let disk = self.disk_device().clone();
         let process = lock(&disk.state).process;
-        DiskFile::Simulated(Handle { disk, process })
+        DiskFile::Simulated(SimulatedDiskHandle { disk, process })
     }
 
-    /// How long a writer waits before it syncs this host's disk now; a real one takes its time in the sync itself.
+    /// Returns how long a writer should wait before it syncs. This is zero for a real disk, whose sync blocks instead.
     pub fn disk_latency(&self) -> Duration {
-        if self.fabric().outside().is_some() {
+        if self.fabric().external_io().is_some() {
             return Duration::ZERO;
         }
-        SYNC + Duration::from_nanos(self.disk_device().faults().extra_ns)
+        SYNC_LATENCY + Duration::from_nanos(self.disk_device().faults().extra_ns)
     }
 
-    /// A copy of what this host's disk would hold if the power went now and nothing was torn. `None` where that says nothing
-    /// of the node: its power is gone already, its disk has lied to it, or the disk is a real one.
-    pub fn durable_disk(&self) -> Option<InMemory> {
-        if self.fabric().outside().is_some() {
+    /// Returns a copy of the content that would survive a power loss without torn writes.
+    ///
+    /// Returns `None` if the disk is real, is already powered off or has lost a sync, because the content then says
+    /// nothing about the node's correctness.
+    pub fn durable_disk(&self) -> Option<MemoryDevice> {
+        if self.fabric().external_io().is_some() {
             return None;
         }
         let state = lock(&self.disk_device().state);
-        if state.is_off || state.has_lied {
+        if state.is_off || state.has_lost_sync {
             return None;
         }
-        Some(InMemory::new(state.content.durable()))
+        Some(MemoryDevice::new(state.content.durable_bytes()))
     }
 
-    /// How many writes and syncs this host's disk has seen, if a power loss would take nothing back. `None` where something is
-    /// not synced, or [`Host::durable_disk`] says nothing.
-    pub fn settled_disk(&self) -> Option<u64> {
-        if self.fabric().outside().is_some() {
+    /// Returns the number of writes and syncs so far, provided that all writes are durable.
+    ///
+    /// Returns `None` if a write is unsynced or [`Host::durable_disk`] would return `None`.
+    pub fn disk_operations_if_synced(&self) -> Option<u64> {
+        if self.fabric().external_io().is_some() {
             return None;
         }
         let state = lock(&self.disk_device().state);
-        let is_settled = !state.is_off && !state.has_lied && state.content.unsynced() == 0;
+        let is_settled = !state.is_off && !state.has_lost_sync && state.content.unsynced_count() == 0;
         is_settled.then_some(state.counter.operations())
     }
 
-    /// Whether this host's disk holds writes that are not synced.
+    /// Returns whether this host's disk has unsynced writes.
     pub(crate) fn has_unsynced_writes(&self) -> bool {
         let disk = self.disk_device();
-        lock(&disk.state).content.unsynced() > 0 || disk.folder.is_dirty()
+        lock(&disk.state).content.unsynced_count() > 0 || disk.data_dir.is_dirty()
     }
 
-    /// Tells the host's folder the time at which the next step begins.
+    /// Passes the start time of the next step to the host's data directory.
     pub fn begin_step(&self, now: Duration) {
-        self.disk_device().folder.begin_step(now);
+        self.disk_device().data_dir.begin_step(now);
     }
 
-    /// Records what the host's folder went through in the step that has ended, and returns how much longer that took than no time.
+    /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
     pub(crate) fn end_step(&self) -> Duration {
         let disk = self.disk_device();
-        let (took, struck) = disk.folder.end_step();
-        if let Some(fault) = struck {
+        let (latency, power_loss_fault) = disk.data_dir.end_step();
+        if let Some(fault) = power_loss_fault {
             disk.power_off(disk.faults().torn);
-            disk.fabric.processes().strike(fault);
+            disk.fabric.processes().push_power_loss(fault);
         }
-        took
+        latency
     }
 
-    /// The process has died. The kernel has what it wrote.
+    /// Invalidates the disk handles of a crashed process. Its writes are kept.
     pub fn detach_disk(&self) {
         self.disk_device().detach();
     }
 
-    /// The power has gone. Writes that were not synced are lost, or torn.
+    /// Simulates a power loss, in which unsynced writes are lost or torn.
     pub fn power_off(&self) {
         let disk = self.disk_device();
         disk.power_off(disk.faults().torn);

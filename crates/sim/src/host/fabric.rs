@@ -1,117 +1,121 @@
-//! What the hosts of a run share: the active faults, and the things on which they act, each in a file of its own.
+//! State shared by all hosts of a run: the active faults and the components that they affect.
 //!
-//! * [`super::carrier`]: the links, and what travels on them.
-//! * `connections`, `pipe`, `mailbox`: what is open and who listens where, for frames, streams and datagrams.
-//! * [`super::processes`]: who stands still, who panicked, whose power goes.
-//! * `clock`: clocks that drift. [`super::recorder`]: the event log.
+//! * [`super::network`]: the links and the messages in flight.
+//! * `connection_table`, `stream_table` and `datagram_table`: open connections and listeners.
+//! * [`super::processes`]: pauses, panics and pending power losses.
+//! * `clock`: drifting clocks.
+//! * [`super::recorder`]: the event log.
 
-use super::carrier::{Body, Carrier, Letter, Sent};
 use super::clock::Clocks;
-use super::connections::Connections;
-use super::fates::Fates;
-use super::link::{Flow, Policy};
+use super::connection_table::ConnectionTable;
+use super::datagram_table::DatagramTable;
+use super::delivery_decisions::DeliveryDecider;
+use super::external_io::ExternalIo;
+use super::link::{ConnectionId, DeliveryPolicy};
 use super::lock;
-use super::mailbox::Datagrams;
-use super::outside::Outside;
-use super::pipe::Streams;
-use super::processes::{Panic, Processes};
+use super::network::{MessageBody, MessageMeta, Network, SentMessage};
+use super::processes::{NodePanic, ProcessTable};
 use super::recorder::Recorder;
-use super::task::Gate;
-use crate::fault::chaos::{Fate, MessageFault};
-use crate::fault::fold::{Active, Passage};
-use crate::fault::model::Ineffective;
+use super::stream_table::StreamTable;
+use super::task::PauseGate;
+use crate::fault::active_faults::{ActiveFaults, LinkStatus};
+use crate::fault::message_chaos::{DeliveryDecision, MessageFault};
+use crate::fault::model::IneffectiveFault;
 use schism_trace::rng;
-use schism_trace::{HostId, MessageId, MessageKind, What};
+use schism_trace::{EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Everything the fabric is made from.
+/// The configuration of a [`Fabric`].
 pub struct FabricConfig {
     /// The run's seed.
     pub seed: u64,
-    /// One-way latency from host to host in nanoseconds, row by sender; `hosts * hosts` entries.
+    /// One-way latencies in nanoseconds, as a `hosts * hosts` matrix with one row per sender.
     pub latency_ns: Vec<u64>,
-    /// The fold over active faults, none active yet.
-    pub active: Active,
-    /// An explicit list of message faults; replaces the hashes of loss, reordering and duplication.
+    /// The initial fault state, with no fault active.
+    pub active: ActiveFaults,
+    /// Explicit message faults, which replace the hashed decisions on loss, reordering and duplication.
     pub message_faults: Option<Vec<MessageFault>>,
 }
 
-/// What the hosts of a run share.
+/// The network, clocks, processes, faults and event log that all hosts of a run share.
 pub struct Fabric {
     seed: u64,
     nodes: usize,
     names: Vec<String>,
     latency_ns: Vec<u64>,
     recorder: Arc<Recorder>,
-    carrier: Carrier,
-    connections: Connections,
-    streams: Streams,
-    datagrams: Datagrams,
-    processes: Processes,
+    network: Network,
+    connections: ConnectionTable,
+    streams: StreamTable,
+    datagrams: DatagramTable,
+    processes: ProcessTable,
     clocks: Clocks,
-    active: Mutex<Active>,
-    fates: Mutex<Fates>,
-    /// What the faults requested and could not do in this run.
-    ineffective: Mutex<BTreeSet<Ineffective>>,
-    /// When a disk failed or returned something wrong, and whose. No part of the trace: what follows from it is.
+    active: Mutex<ActiveFaults>,
+    decider: Mutex<DeliveryDecider>,
+    /// The faults that could not take effect.
+    ineffective: Mutex<BTreeSet<IneffectiveFault>>,
+    /// The time and host of each disk failure or corrupt read. Only their consequences appear in the trace.
     disk_failures: Mutex<Vec<(u64, HostId)>>,
-    /// Payload that nodes have sent to nodes.
+    /// The number of payload bytes sent between nodes.
     bytes: AtomicU64,
-    /// What the hosts have in place of simulated parts, if they are real.
-    outside: Option<Outside>,
+    /// The real network and disk, if the hosts are real processes.
+    external_io: Option<ExternalIo>,
     /// Whether requests and replies travel on an external network.
     has_external_network: bool,
 }
 
-/// A message to be sent: sender, receiver and content.
-pub struct Sending<'a> {
+/// A message that is about to be sent.
+pub struct OutgoingMessage<'a> {
     /// The sender.
     pub from: HostId,
     /// The receiver.
     pub to: HostId,
-    /// What the message carries.
+    /// The message kind.
     pub class: MessageKind,
-    /// The message that is being handled or answered.
+    /// The message that the sender is handling or replying to, if any.
     pub cause: Option<MessageId>,
-    /// The bytes whose hash goes into the trace.
+    /// The payload, whose hash is recorded in the trace.
     pub payload: &'a [u8],
-    /// On client links: the operation and attempt that name it to the chaos layer.
-    pub place: Option<u64>,
+    /// On client links, the message number of the operation attempt, which identifies the message to message faults.
+    pub attempt_number: Option<u64>,
 }
 
 impl Fabric {
-    /// The fabric of a run.
+    /// Creates the fabric of a run.
+    ///
+    /// # Panics
+    /// Panics if `config.latency_ns` does not have one entry per ordered pair of hosts.
     pub fn new(recorder: Recorder, names: Vec<String>, config: FabricConfig) -> Fabric {
         let recorder = Arc::new(recorder);
         assert_eq!(config.latency_ns.len(), names.len() * names.len(), "one latency per directed pair of hosts");
         Fabric {
             seed: config.seed,
             nodes: config.active.topology().nodes,
-            carrier: Carrier::new(recorder.clone(), &config.latency_ns),
-            processes: Processes::new(names.len(), config.seed),
+            network: Network::new(recorder.clone(), &config.latency_ns),
+            processes: ProcessTable::new(names.len(), config.seed),
             names,
             latency_ns: config.latency_ns,
             recorder,
-            connections: Connections::default(),
-            streams: Streams::default(),
-            datagrams: Datagrams::default(),
+            connections: ConnectionTable::default(),
+            streams: StreamTable::default(),
+            datagrams: DatagramTable::default(),
             clocks: Clocks::default(),
             active: Mutex::new(config.active),
-            fates: Mutex::new(Fates::new(config.seed, config.message_faults)),
+            decider: Mutex::new(DeliveryDecider::new(config.seed, config.message_faults)),
             ineffective: Mutex::default(),
             disk_failures: Mutex::default(),
             bytes: AtomicU64::new(0),
-            outside: None,
+            external_io: None,
             has_external_network: false,
         }
     }
 
-    /// Has its hosts use these in place of the simulated parts.
-    pub fn with(self, outside: Outside) -> Fabric {
-        Fabric { outside: Some(outside), ..self }
+    /// Makes the hosts use a real network and disk instead of the simulated ones.
+    pub fn with_external_io(self, external_io: ExternalIo) -> Fabric {
+        Fabric { external_io: Some(external_io), ..self }
     }
 
     /// Sets whether requests and replies travel on an external network. If so, the caller must drive [`super::external`].
@@ -119,114 +123,110 @@ impl Fabric {
         Fabric { has_external_network, ..self }
     }
 
-    /// The policy of a request or a reply on this connection.
-    pub(super) fn frame_policy(&self, connection: Flow) -> Policy {
-        if self.has_external_network { Policy::External(connection) } else { Policy::Frame(connection) }
+    /// Returns the delivery policy for requests and replies on `connection`.
+    pub(super) fn frame_policy(&self, connection: ConnectionId) -> DeliveryPolicy {
+        if self.has_external_network { DeliveryPolicy::External(connection) } else { DeliveryPolicy::Frame(connection) }
     }
 
-    /// What its hosts have in place of simulated parts.
-    pub(super) fn outside(&self) -> Option<&Outside> {
-        self.outside.as_ref()
+    /// Returns the real network and disk, if the hosts are real processes.
+    pub(super) fn external_io(&self) -> Option<&ExternalIo> {
+        self.external_io.as_ref()
     }
 
-    /// The run's seed.
+    /// Returns the seed of the run.
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// A host's name.
+    /// Returns the name of `host`.
     pub fn name(&self, host: HostId) -> &str {
         &self.names[host.index()]
     }
 
-    /// The host called `name`, if there is one.
+    /// Returns the host called `name`, if any.
     pub fn host(&self, name: &str) -> Option<HostId> {
         self.names.iter().position(|known| known == name).map(|index| HostId(index as u16))
     }
 
-    /// Whether there is such a host.
-    pub fn has(&self, host: HostId) -> bool {
+    /// Returns whether `host` exists.
+    pub fn has_host(&self, host: HostId) -> bool {
         host.index() < self.names.len()
     }
 
-    /// Whether a host is a node.
+    /// Returns whether `host` is a node.
     pub fn is_node(&self, host: HostId) -> bool {
         (1..=self.nodes).contains(&host.index())
     }
 
-    /// The latency of a link without faults and jitter.
-    pub fn one_way(&self, from: HostId, to: HostId) -> Duration {
+    /// Returns the one-way latency of a link, without faults or jitter.
+    pub fn one_way_latency(&self, from: HostId, to: HostId) -> Duration {
         Duration::from_nanos(self.latency_ns[from.index() * self.names.len() + to.index()])
     }
 
-    /// The one-way latencies of both directions.
-    pub fn round_trip(&self, a: HostId, b: HostId) -> Duration {
-        self.one_way(a, b) + self.one_way(b, a)
+    /// Returns the round-trip latency between two hosts, without faults or jitter.
+    pub fn round_trip_latency(&self, a: HostId, b: HostId) -> Duration {
+        self.one_way_latency(a, b) + self.one_way_latency(b, a)
     }
 
-    /// The event log.
+    /// Returns the event recorder.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
     }
 
-    /// The links of the run.
-    pub(super) fn carrier(&self) -> &Carrier {
-        &self.carrier
+    pub(super) fn network(&self) -> &Network {
+        &self.network
     }
 
-    /// The connections of frames.
-    pub(super) fn connections(&self) -> &Connections {
+    pub(super) fn connections(&self) -> &ConnectionTable {
         &self.connections
     }
 
-    /// The byte streams of the run.
-    pub(super) fn streams(&self) -> &Streams {
+    pub(super) fn streams(&self) -> &StreamTable {
         &self.streams
     }
 
-    /// The datagram sockets of the run.
-    pub(super) fn datagrams(&self) -> &Datagrams {
+    pub(super) fn datagrams(&self) -> &DatagramTable {
         &self.datagrams
     }
 
-    /// The clocks of the run.
     pub(super) fn clocks(&self) -> &Clocks {
         &self.clocks
     }
 
-    /// The processes of the run.
-    pub fn processes(&self) -> &Processes {
+    /// Returns the state of all processes.
+    pub fn processes(&self) -> &ProcessTable {
         &self.processes
     }
 
-    /// A random number for the order of a host's tasks; none where that is tokio's.
-    pub(super) fn order(&self, host: HostId) -> Option<u64> {
-        self.recorder.runs_apart(host).then(|| self.processes.draw(host))
+    /// Samples a number that decides the order of a host's tasks. Returns `None` if the host uses tokio's order.
+    pub(super) fn sample_task_order(&self, host: HostId) -> Option<u64> {
+        self.recorder.is_running_on_own_runtime(host).then(|| self.processes.sample_task_order(host))
     }
 
-    /// The switch that stops a host's tasks.
-    pub fn gate(&self, host: HostId) -> &Gate {
+    /// Returns the gate that pauses the tasks of `host`.
+    pub fn gate(&self, host: HostId) -> &PauseGate {
         self.processes.gate(host)
     }
 
-    /// A node's process panicked, or what stands for that where it is not of this program. It is killed after this step.
-    pub fn panicked(&self, host: HostId, said: String) {
-        self.recorder.record(host, What::Panic);
-        self.processes.panicked(Panic { host, t_ns: self.recorder.now_ns(), said });
+    /// Records that a node's process panicked, or that an external process failed in a similar way. The process is
+    /// crashed after the current step.
+    pub fn report_panic(&self, host: HostId, message: String) {
+        self.recorder.record(host, EventKind::Panic);
+        self.processes.report_panic(NodePanic { host, t_ns: self.recorder.now_ns(), message });
     }
 
-    /// Notes that a fault had no effect that it should have had: the run is then inconclusive about it.
-    pub fn cannot_act(&self, ineffective: Ineffective) {
+    /// Records that a fault could not take effect, which makes the run inconclusive about that fault.
+    pub fn report_ineffective_fault(&self, ineffective: IneffectiveFault) {
         lock(&self.ineffective).insert(ineffective);
     }
 
-    /// What the faults could not do.
-    pub fn ineffective(&self) -> Vec<Ineffective> {
+    /// Returns the faults that could not take effect.
+    pub fn ineffective_faults(&self) -> Vec<IneffectiveFault> {
         lock(&self.ineffective).iter().cloned().collect()
     }
 
-    /// Notes that a fault has made a host's disk fail, or return something wrong.
-    pub fn disk_failed(&self, host: HostId) {
+    /// Records that a fault made the disk of `host` fail or return corrupt data.
+    pub fn report_disk_failure(&self, host: HostId) {
         let failure = (self.recorder.now_ns(), host);
         let mut failures = lock(&self.disk_failures);
         if failures.last() != Some(&failure) {
@@ -234,91 +234,98 @@ impl Fabric {
         }
     }
 
-    /// When faults have struck a disk, in nanoseconds, and whose.
+    /// Takes the recorded disk failures, as (time in nanoseconds, host).
     pub fn take_disk_failures(&self) -> Vec<(u64, HostId)> {
         std::mem::take(&mut lock(&self.disk_failures))
     }
 
-    /// Reads or changes the set of active faults. The simulator calls this between steps, and then [`Fabric::changed`]
-    /// and [`Fabric::crashed`] for what changed.
-    pub fn with_active<T>(&self, f: impl FnOnce(&mut Active) -> T) -> T {
+    /// Calls `f` with the active faults. After changing them between steps, the simulator calls
+    /// [`Fabric::apply_fault_state`] and, for each crashed process, [`Fabric::on_crash`].
+    pub fn with_active<T>(&self, f: impl FnOnce(&mut ActiveFaults) -> T) -> T {
         f(&mut lock(&self.active))
     }
 
-    /// Whether messages from `from` to `to` are cut off.
-    pub fn is_cut(&self, from: HostId, to: HostId) -> bool {
-        self.with_active(|active| active.link(from, to).cut)
+    /// Returns whether the link from `from` to `to` is partitioned.
+    pub fn is_partitioned(&self, from: HostId, to: HostId) -> bool {
+        self.with_active(|active| active.link(from, to).partitioned)
     }
 
-    /// Whether messages from `from` to `to` are neither cut off nor held back.
+    /// Returns whether the link from `from` to `to` is neither partitioned nor held.
     pub fn is_open(&self, from: HostId, to: HostId) -> bool {
-        self.with_active(|active| matches!(active.link(from, to).passage(), Passage::Open { .. }))
+        self.with_active(|active| matches!(active.link(from, to).status(), LinkStatus::Open { .. }))
     }
 
-    /// Whether a host's process is down.
+    /// Returns whether the process of `host` is down.
     pub fn is_down(&self, host: HostId) -> bool {
-        self.with_active(|active| active.process(host).is_dead())
+        self.with_active(|active| active.process(host).is_down())
     }
 
-    /// Every act of the chaos layer so far, in the order in which they were decided.
+    /// Takes the message faults applied so far, in the order in which they were decided.
     pub fn take_message_faults(&self) -> Vec<MessageFault> {
-        lock(&self.fates).take_message_faults()
+        lock(&self.decider).take_message_faults()
     }
 
-    /// Decides what happens to the next message of `kind` from `from` to `to`, and its jitter in nanoseconds. On client
-    /// links `place` names the message; between nodes its count does.
-    pub(super) fn decide(&self, from: HostId, to: HostId, kind: MessageKind, place: Option<u64>) -> (Fate, u64) {
+    /// Returns the delivery decision and the jitter, in nanoseconds, for the next message of `kind` on a link. On
+    /// client links, `key` identifies the message.
+    pub(super) fn decide(
+        &self,
+        from: HostId,
+        to: HostId,
+        kind: MessageKind,
+        key: Option<u64>,
+    ) -> (DeliveryDecision, u64) {
         let chaos = self.with_active(|active| active.chaos(from, to, kind));
-        let mut fates = lock(&self.fates);
-        let place = fates.place(from, to, kind, place);
-        fates.decide(place, &chaos)
+        let mut decider = lock(&self.decider);
+        let key = decider.next_key(from, to, kind, key);
+        decider.decide(key, &chaos)
     }
 
-    /// Sends a message: the first step of [`super::link`]'s order. [`Fabric::carry`] does the other steps.
-    pub fn send(&self, sending: Sending<'_>) -> Sent {
-        let Sending { from, to, class, cause, payload, place } = sending;
+    /// Records a message as sent and decides its delivery. This is step 1 in [`super::link`]. [`Fabric::transmit`]
+    /// performs the remaining steps.
+    pub fn send(&self, outgoing: OutgoingMessage<'_>) -> SentMessage {
+        let OutgoingMessage { from, to, class, cause, payload, attempt_number } = outgoing;
         if self.is_node(from) && self.is_node(to) {
             self.bytes.fetch_add(payload.len() as u64, Ordering::Relaxed);
         }
         let message = self.recorder.next_message(from);
-        self.recorder.record(from, What::Send { to, message, class, cause, payload: rng::hash_bytes(0, payload) });
-        let (fate, jitter_ns) = self.decide(from, to, class, place);
-        Sent { letter: Letter { from, to, message, class }, fate, jitter_ns }
+        self.recorder.record(from, EventKind::Send { to, message, class, cause, payload: rng::hash_bytes(0, payload) });
+        let (decision, jitter_ns) = self.decide(from, to, class, attempt_number);
+        SentMessage { meta: MessageMeta { from, to, message, class }, decision, jitter_ns }
     }
 
-    /// The bytes that nodes have sent to nodes, without headers.
+    /// Returns the number of payload bytes sent between nodes.
     pub fn bytes_between_nodes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Puts a message that was sent on its link.
+    /// Puts a message returned by [`Fabric::send`] on its link.
     ///
     /// # Panics
-    /// On turmoil, if it is not a request or a reply: it would bypass turmoil's network.
-    pub fn carry(&self, sent: Sent, policy: Policy, body: Arc<dyn Body>) {
+    /// Panics on turmoil if the message is not a request or a reply, because it would bypass turmoil's network.
+    pub fn transmit(&self, sent: SentMessage, policy: DeliveryPolicy, body: Arc<dyn MessageBody>) {
         assert!(
-            !self.has_external_network || matches!(policy, Policy::External(_)),
+            !self.has_external_network || matches!(policy, DeliveryPolicy::External(_)),
             "turmoil carries only the calls of `Host::transport`: use `--sim fast`, or return false from `Cluster::runs_on_turmoil`"
         );
-        self.carrier.carry(sent, policy, body);
+        self.network.transmit(sent, policy, body);
     }
 
-    /// The simulator has come to `now_ns`: what was delayed until then leaves.
-    pub fn begin_instant(&self, now_ns: u64) {
+    /// Advances the time to `now_ns` and sends the delayed messages that are due.
+    pub fn advance_to(&self, now_ns: u64) {
         self.recorder.set_step(now_ns);
-        self.carrier.step();
+        self.network.step();
     }
 
-    /// When the next of what is delayed leaves.
+    /// Returns the time at which the next delayed message is due.
     pub(crate) fn next_departure(&self) -> Option<Duration> {
-        self.carrier.next_departure_ns().map(Duration::from_nanos)
+        self.network.next_departure_ns().map(Duration::from_nanos)
     }
 
-    /// The active faults have changed: informs links and clocks of their new state.
-    pub fn changed(&self) {
+    /// Applies the current active faults to all links and clocks.
+    pub fn apply_fault_state(&self) {
         let hosts = || (0..self.names.len() as u16).map(HostId);
         for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
-            self.carrier.changed(from, to, self.with_active(|active| active.link(from, to)));
+            self.network.set_link_state(from, to, self.with_active(|active| active.link(from, to)));
         }
         let now_ns = self.recorder.now_ns();
         for host in hosts() {
@@ -327,14 +334,15 @@ impl Fabric {
         }
     }
 
-    /// A process has just died: its messages that had not left, and messages under way to it, are lost.
-    pub fn crashed(&self, host: HostId) {
-        self.carrier.died(host);
+    /// Handles a crash of `host`: drops its unsent messages and the messages in flight to it, and closes its
+    /// connections.
+    pub fn on_crash(&self, host: HostId) {
+        self.network.on_crash(host);
         self.close_connections(host);
     }
 
-    /// Ends the accounting: what was sent more than `grace` ago and never arrived was lost.
-    pub fn settle(&self, grace: Duration) {
-        self.carrier.settle(grace);
+    /// At the end of a run, records undelivered messages older than `grace` as lost.
+    pub fn drop_undelivered(&self, grace: Duration) {
+        self.network.settle(grace);
     }
 }

@@ -1,27 +1,27 @@
-//! hyper over byte streams: a connector, an executor, and the traits that it requires of a stream.
+//! Support for hyper over simulated streams: a connector, an executor and the required stream traits.
 //!
-//! * A hyper server: `http1::Builder::new().auto_date_header(false)` (the header would tell the real time), and
-//!   `TokioIo::new(listener.accept().await)` as its connection.
-//! * A hyper client: `Connector` (feature `hyper`) for `hyper_util`'s pooled client, or a
-//!   [`Stream`](super::stream::Stream) for `hyper::client::conn`.
-//! * tonic: `schism::host::grpc`, feature `tonic`.
+//! * For a server, use `http1::Builder::new().auto_date_header(false)`, because the header would contain the real time,
+//!   and serve `TokioIo::new(listener.accept().await)`.
+//! * For a client, use [`HttpConnector`] with `hyper_util`'s pooled client, or a [`Stream`](super::stream::Stream) with
+//!   `hyper::client::conn`.
+//! * For tonic, see `run_grader::host::grpc` (feature `tonic`).
 //!
-//! [`HostExecutor`] starts the tasks that these libraries need with [`Host::spawn`], so that a pause stops them.
+//! [`HostExecutor`] spawns the tasks of these libraries with [`Host::spawn`], so that a pause stops them.
 
 use super::Host;
 use std::future::Future;
 
 #[cfg(feature = "hyper")]
-pub use super::connector::Connector;
+pub use super::connector::HttpConnector;
 
-/// Starts the tasks of hyper, or of any library that takes a hyper executor, as tasks of a host.
+/// A hyper executor that spawns futures as tasks of a host.
 #[derive(Debug, Clone)]
 pub struct HostExecutor {
     host: Host,
 }
 
 impl HostExecutor {
-    /// An executor for tasks of `host`.
+    /// Creates an executor for `host`.
     pub fn new(host: Host) -> HostExecutor {
         HostExecutor { host }
     }

@@ -1,127 +1,130 @@
-//! One direction of a link: the queue of what was sent on it and has not arrived, and the one order in which the
-//! network acts on a message.
+//! One direction of a link: the messages in flight, and the order in which network effects apply to them.
 //!
-//! 1. It is **sent**: named, recorded, and its fate decided by the faults ([`Fate`]), whatever the state of the link.
-//! 2. **Chaos**: it is lost; or each copy of it, one or two, waits its own delay, so that later messages overtake it.
-//! 3. It **leaves**. A frame waits for its connection, and is lost on a broken one.
-//! 4. A **cut** link loses what leaves. A lost frame breaks its connection.
-//! 5. A **held** link keeps it. It leaves again when the hold ends, or is lost when the link is cut.
-//! 6. It is **under way** for the link's latency, the delay of latency faults and its own jitter. A cut that begins
-//!    meanwhile loses it.
-//! 7. It **arrives**.
+//! 1. **Send**: the message gets an ID, is recorded, and receives a [`DeliveryDecision`], regardless of the link state.
+//! 2. **Message chaos**: the message is lost, or each of its one or two copies is delayed, so later messages may
+//!    overtake it.
+//! 3. **Departure**: a frame waits for its connection to open, and is lost if the connection is broken.
+//! 4. **Partition**: a departing message is lost. A lost frame breaks its connection.
+//! 5. **Hold**: the message departs again when the hold ends, or is lost if the link is partitioned.
+//! 6. **In flight**: the message travels for the link latency plus fault latency and jitter. It is lost if a partition
+//!    starts meanwhile.
+//! 7. **Arrival**.
 //!
-//! The [`Policy`] of a message says how each kind goes through this order:
+//! The [`DeliveryPolicy`] of a message determines how each step treats it:
 //!
-//! |                     | frame                         | segment                      | datagram |
-//! |---------------------|-------------------------------|------------------------------|----------|
-//! | lost by chaos       | lost                          | leaves a time-out later      | lost     |
-//! | duplicated          | arrives twice                 | once: the kernel discards it | twice    |
-//! | cut                 | lost, and breaks its connection | leaves at its sender's next try | lost |
-//! | held                | waits                         | waits                        | waits    |
-//! | its sender dies     | lost, if it has not left      | goes on                      | goes on  |
-//! | its receiver dies   | lost                          | goes on                      | lost     |
+//! |                  | frame                       | segment                        | datagram  |
+//! |------------------|-----------------------------|--------------------------------|-----------|
+//! | random loss      | lost                        | retransmitted after a timeout  | lost      |
+//! | duplication      | delivered twice             | deduplicated by the kernel     | twice     |
+//! | partition        | lost; breaks its connection | sent at the next retransmission | lost     |
+//! | hold             | waits                       | waits                          | waits     |
+//! | sender crashes   | lost if not yet departed    | continues                      | continues |
+//! | receiver crashes | lost                        | continues                      | lost      |
 //!
-//! A frame with [`Policy::External`] travels on another network (turmoil's), which does step 4 and supplies the latency of
-//! step 6. The link hands it off (`Link::hand_off`), whether the link is cut or not, and is told when it has crossed
-//! ([`Link::receive`]). It never drops such a frame because of a partition: it only notices that one did not cross
-//! (`Link::expire`).
+//! A frame with [`DeliveryPolicy::External`] travels on an external network (turmoil's), which performs step 4 and
+//! supplies the latency of step 6. The link hands the frame off (`Link::hand_off`) even during a partition, and is
+//! notified of its delivery ([`Link::receive`]). The link never drops such a frame because of a partition, but detects
+//! that it was not delivered (`Link::expire`).
 //!
-//! Nothing here knows a simulator, a clock or a task. The link is given the time, its state and the fate, and returns
-//! what becomes of a message and when. So any carrier can use it, even one that moves packets by the wall clock.
+//! This module is independent of simulators, clocks and tasks. The caller supplies the time, the link state and the
+//! delivery decision, so a link can also be driven in real time.
 
-use crate::fault::chaos::Fate;
-use crate::fault::fold::{LinkState, Passage};
+use crate::fault::active_faults::{LinkState, LinkStatus};
+use crate::fault::message_chaos::DeliveryDecision;
 use schism_trace::DropReason;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The first retransmission time-out of a segment in nanoseconds (Linux's minimum). It doubles with each try (RFC 6298,
-/// section 5.5).
+/// The initial retransmission timeout of a segment, in nanoseconds (Linux's minimum). It doubles with each attempt (RFC
+/// 6298, section 5.5).
 const RETRANSMIT_NS: u64 = 200_000_000;
 
-/// Names a connection of frames or a byte stream.
+/// The identifier of an RPC connection or a byte stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Flow(pub u64);
+pub struct ConnectionId(pub u64);
 
-/// How a message goes through the order of effects.
+/// The delivery semantics of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Policy {
-    /// A request or a reply on this connection. A lost frame breaks the connection without either end noticing: what is
-    /// sent on it later is lost too, until the caller gives it up.
-    Frame(Flow),
-    /// A frame that an external network carries. It waits for its jitter and for the delay of latency faults before the
-    /// handoff, and is lost if its sender crashes meanwhile.
-    External(Flow),
-    /// A piece of this byte stream. Its sender's kernel retransmits it.
-    Segment(Flow),
-    /// Sent once and never again.
+pub enum DeliveryPolicy {
+    /// A request or reply on the given connection. A lost frame silently breaks the connection, and later frames are
+    /// lost until the caller abandons it.
+    Frame(ConnectionId),
+    /// A frame carried by an external network. It is handed off after its jitter and any fault latency, and is lost if
+    /// the sender crashes before then.
+    External(ConnectionId),
+    /// A segment of the given byte stream, which the sender's kernel retransmits.
+    Segment(ConnectionId),
+    /// A datagram, which is never retransmitted.
     Datagram,
-    /// As a datagram, but its sender waits until it has arrived, and it dies with the sender: [`End::Sender`] takes it.
-    Errand,
+    /// A datagram whose sender waits for its delivery. It is handled at [`LinkEnd::Sender`] and is lost if the sender
+    /// crashes.
+    AwaitedDatagram,
 }
 
-impl Policy {
+impl DeliveryPolicy {
     fn is_segment(self) -> bool {
-        matches!(self, Policy::Segment(_))
+        matches!(self, DeliveryPolicy::Segment(_))
     }
 
     fn is_external(self) -> bool {
-        matches!(self, Policy::External(_))
+        matches!(self, DeliveryPolicy::External(_))
     }
 
-    fn frame(self) -> Option<Flow> {
+    fn frame_connection(self) -> Option<ConnectionId> {
         match self {
-            Policy::Frame(connection) | Policy::External(connection) => Some(connection),
+            DeliveryPolicy::Frame(connection) | DeliveryPolicy::External(connection) => Some(connection),
             _ => None,
         }
     }
 }
 
-/// Which end of the link takes what arrives.
+/// The end of a link that handles an arriving message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
-    /// The host to which it was sent: everything but errands.
+pub enum LinkEnd {
+    /// The receiver, which handles all messages except awaited datagrams.
     Receiver,
-    /// The host that sent it: errands.
+    /// The sender, which handles awaited datagrams.
     Sender,
 }
 
-/// What becomes of a message, for the trace.
+/// An effect of the link on a message, to be recorded in the trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect<M> {
-    /// This copy will never arrive.
+pub enum LinkEffect<M> {
+    /// This copy was dropped.
     Lost(M, DropReason),
-    /// It leaves this many nanoseconds later.
-    Late(M, u64),
-    /// A second copy leaves this many nanoseconds later.
-    Doubled(M, u64),
-    /// It waits until the link lets it through.
+    /// The message was delayed by the given number of nanoseconds.
+    Delayed(M, u64),
+    /// A second copy departs after the given number of nanoseconds.
+    Duplicated(M, u64),
+    /// The message waits until the link is open.
     Held(M),
 }
 
-impl<M> Effect<M> {
-    /// The message that it is about.
+impl<M> LinkEffect<M> {
+    /// Returns the affected message.
     pub fn message(&self) -> &M {
-        let (Effect::Lost(message, _) | Effect::Late(message, _) | Effect::Doubled(message, _) | Effect::Held(message)) =
-            self;
+        let (LinkEffect::Lost(message, _)
+        | LinkEffect::Delayed(message, _)
+        | LinkEffect::Duplicated(message, _)
+        | LinkEffect::Held(message)) = self;
         message
     }
 }
 
 /// One copy of a message.
 #[derive(Debug, Clone)]
-struct Copy<M> {
+struct MessageCopy<M> {
     message: M,
-    policy: Policy,
-    /// The order of copies that leave or arrive at one instant.
+    policy: DeliveryPolicy,
+    /// A sequence number that orders copies with equal times.
     number: u64,
     sent_ns: u64,
     jitter_ns: u64,
 }
 
-/// Copies in the order of the times at which they leave or arrive, and of their numbers.
+/// Message copies, sorted by due time and then by sequence number.
 #[derive(Debug)]
-struct Queue<M>(VecDeque<(u64, Copy<M>)>);
+struct Queue<M>(VecDeque<(u64, MessageCopy<M>)>);
 
 impl<M> Default for Queue<M> {
     fn default() -> Queue<M> {
@@ -130,50 +133,50 @@ impl<M> Default for Queue<M> {
 }
 
 impl<M> Queue<M> {
-    fn insert(&mut self, at_ns: u64, copy: Copy<M>) {
-        let place = self.0.partition_point(|(other_ns, other)| (*other_ns, other.number) < (at_ns, copy.number));
-        self.0.insert(place, (at_ns, copy));
+    fn insert(&mut self, at_ns: u64, copy: MessageCopy<M>) {
+        let index = self.0.partition_point(|(other_ns, other)| (*other_ns, other.number) < (at_ns, copy.number));
+        self.0.insert(index, (at_ns, copy));
     }
 
     fn next_ns(&self) -> Option<u64> {
         self.0.front().map(|(at_ns, _)| *at_ns)
     }
 
-    /// The first copy, if its time has come.
-    fn take(&mut self, now_ns: u64) -> Option<(u64, Copy<M>)> {
+    /// Removes the first copy if it is due.
+    fn take(&mut self, now_ns: u64) -> Option<(u64, MessageCopy<M>)> {
         if self.next_ns()? <= now_ns { self.0.pop_front() } else { None }
     }
 
-    fn copies(&self) -> impl Iterator<Item = &Copy<M>> {
+    fn copies(&self) -> impl Iterator<Item = &MessageCopy<M>> {
         self.0.iter().map(|(_, copy)| copy)
     }
 
-    /// Takes out every copy for which `is_wanted` holds, given its time.
-    fn extract(&mut self, is_wanted: impl Fn(&Copy<M>, u64) -> bool) -> Vec<Copy<M>> {
-        if !self.0.iter().any(|(at_ns, copy)| is_wanted(copy, *at_ns)) {
+    /// Removes all copies for which `predicate` holds, given the copy and its due time.
+    fn extract(&mut self, predicate: impl Fn(&MessageCopy<M>, u64) -> bool) -> Vec<MessageCopy<M>> {
+        if !self.0.iter().any(|(at_ns, copy)| predicate(copy, *at_ns)) {
             return Vec::new();
         }
-        let (wanted, others) =
-            std::mem::take(&mut self.0).into_iter().partition(|(at_ns, copy)| is_wanted(copy, *at_ns));
+        let (matching, others) =
+            std::mem::take(&mut self.0).into_iter().partition(|(at_ns, copy)| predicate(copy, *at_ns));
         self.0 = others;
-        VecDeque::into_iter(wanted).map(|(_, copy)| copy).collect()
+        VecDeque::into_iter(matching).map(|(_, copy)| copy).collect()
     }
 }
 
-/// The state of a connection of frames.
+/// The lifecycle stage of an RPC connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     /// Frames wait for the connection to open.
     Opening,
     Open,
-    /// Nothing more can be sent on it. What was sent goes on.
+    /// No more frames can be sent, but frames already sent are still delivered.
     Closed,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Connection {
     stage: Stage,
-    /// It has lost a frame.
+    /// Whether the connection has lost a frame.
     broken: bool,
 }
 
@@ -183,144 +186,162 @@ pub struct Link<M> {
     latency_ns: u64,
     state: LinkState,
     copies: u64,
-    connections: BTreeMap<Flow, Connection>,
-    /// Copies that have not left yet, by the time when they will.
-    leaving: Queue<M>,
+    connections: BTreeMap<ConnectionId, Connection>,
+    /// Copies that have not departed, by departure time.
+    departing: Queue<M>,
     /// Frames that wait for their connection.
-    unconnected: Vec<Copy<M>>,
-    /// Copies that a hold keeps, and segments that a cut keeps from leaving.
-    stopped: Vec<Copy<M>>,
-    /// Copies under way, by the time when they arrive.
-    under_way: Queue<M>,
-    errands: Queue<M>,
-    /// External frames that have left, by the time of their handoff.
+    unconnected: Vec<MessageCopy<M>>,
+    /// Held copies, and segments blocked by a partition.
+    blocked: Vec<MessageCopy<M>>,
+    /// Copies in flight, by arrival time.
+    in_flight: Queue<M>,
+    awaited: Queue<M>,
+    /// Departed external frames, by handoff time.
     outbound: Queue<M>,
-    /// Frames that the external network has, by the time when they are due.
+    /// Frames on the external network, by expected arrival time.
     handed_off: Queue<M>,
-    /// When the last partition ended.
+    /// The time at which the last partition ended.
     repaired_ns: u64,
 }
 
 impl<M: Clone> Link<M> {
-    /// A link that no fault touches, on which a message takes this long.
+    /// Creates a fault-free link with the given latency.
     pub fn new(latency_ns: u64) -> Link<M> {
         Link {
             latency_ns,
             state: LinkState::default(),
             copies: 0,
             connections: BTreeMap::new(),
-            leaving: Queue::default(),
+            departing: Queue::default(),
             unconnected: Vec::new(),
-            stopped: Vec::new(),
-            under_way: Queue::default(),
-            errands: Queue::default(),
+            blocked: Vec::new(),
+            in_flight: Queue::default(),
+            awaited: Queue::default(),
             outbound: Queue::default(),
             handed_off: Queue::default(),
             repaired_ns: 0,
         }
     }
 
-    /// Takes a message whose fate was decided. `jitter_ns` is part of its latency.
-    pub fn send(&mut self, now_ns: u64, message: M, policy: Policy, fate: &Fate, jitter_ns: u64) -> Vec<Effect<M>> {
+    /// Sends a message according to its delivery decision. `jitter_ns` is added to the latency.
+    pub fn send(
+        &mut self,
+        now_ns: u64,
+        message: M,
+        policy: DeliveryPolicy,
+        decision: &DeliveryDecision,
+        jitter_ns: u64,
+    ) -> Vec<LinkEffect<M>> {
         let mut effects = Vec::new();
-        let mut delay_ns = fate.delay_ns;
-        let mut second_ns = fate.duplicate_ns;
+        let mut delay_ns = decision.delay_ns;
+        let mut second_ns = decision.duplicate_ns;
         if policy.is_segment() {
-            delay_ns += if fate.lost { RETRANSMIT_NS } else { 0 };
+            delay_ns += if decision.lost { RETRANSMIT_NS } else { 0 };
             second_ns = None;
-        } else if fate.lost {
-            return vec![Effect::Lost(message, DropReason::Loss)];
+        } else if decision.lost {
+            return vec![LinkEffect::Lost(message, DropReason::Loss)];
         }
-        if policy.frame().is_some_and(|flow| !self.takes(flow)) {
-            return vec![Effect::Lost(message, DropReason::Connection)];
+        if policy.frame_connection().is_some_and(|connection_id| !self.accepts_frames(connection_id)) {
+            return vec![LinkEffect::Lost(message, DropReason::Connection)];
         }
         if delay_ns > 0 {
-            effects.push(Effect::Late(message.clone(), delay_ns));
+            effects.push(LinkEffect::Delayed(message.clone(), delay_ns));
         }
         if let Some(second_ns) = second_ns {
-            effects.push(Effect::Doubled(message.clone(), second_ns));
+            effects.push(LinkEffect::Duplicated(message.clone(), second_ns));
             let copy = self.copy(now_ns, message.clone(), policy, jitter_ns);
-            self.leaving.insert(now_ns + second_ns, copy);
+            self.departing.insert(now_ns + second_ns, copy);
         }
         let copy = self.copy(now_ns, message, policy, jitter_ns);
-        self.leaving.insert(now_ns + delay_ns, copy);
+        self.departing.insert(now_ns + delay_ns, copy);
         effects.extend(self.depart(now_ns));
         effects
     }
 
-    fn copy(&mut self, sent_ns: u64, message: M, policy: Policy, jitter_ns: u64) -> Copy<M> {
+    fn copy(&mut self, sent_ns: u64, message: M, policy: DeliveryPolicy, jitter_ns: u64) -> MessageCopy<M> {
         self.copies += 1;
-        Copy { message, policy, number: self.copies, sent_ns, jitter_ns }
+        MessageCopy { message, policy, number: self.copies, sent_ns, jitter_ns }
     }
 
-    fn takes(&self, flow: Flow) -> bool {
-        self.connections.get(&flow).is_some_and(|connection| connection.stage != Stage::Closed)
+    fn accepts_frames(&self, connection_id: ConnectionId) -> bool {
+        self.connections.get(&connection_id).is_some_and(|connection| connection.stage != Stage::Closed)
     }
 
-    /// When [`Link::depart`] next has something to do.
+    /// Returns the time of the next departure.
     pub fn next_departure_ns(&self) -> Option<u64> {
-        self.leaving.next_ns()
+        self.departing.next_ns()
     }
 
-    /// Lets every copy leave whose time has come. Call it before the link changes, and before anything that leaves now
-    /// can arrive: at least once in each span as long as the latency.
-    pub fn depart(&mut self, now_ns: u64) -> Vec<Effect<M>> {
+    /// Processes all departures that are due.
+    ///
+    /// Call this before the link changes, and at least once per latency interval, so that no copy is processed after
+    /// its arrival time.
+    pub fn depart(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
         let mut effects = Vec::new();
-        while let Some((at_ns, copy)) = self.leaving.take(now_ns) {
+        while let Some((at_ns, copy)) = self.departing.take(now_ns) {
             self.leave(at_ns, copy, &mut effects);
         }
         effects
     }
 
-    /// Steps 3 to 6 for one copy.
-    fn leave(&mut self, at_ns: u64, copy: Copy<M>, effects: &mut Vec<Effect<M>>) {
-        let connection = copy.policy.frame().map(|flow| self.connections.get(&flow).copied());
+    /// Performs steps 3 to 6 for one copy.
+    fn leave(&mut self, at_ns: u64, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
+        let connection =
+            copy.policy.frame_connection().map(|connection_id| self.connections.get(&connection_id).copied());
         let is_external = copy.policy.is_external();
-        match (connection, self.state.passage()) {
+        match (connection, self.state.status()) {
             (Some(Some(Connection { stage: Stage::Opening, .. })), _) => self.unconnected.push(copy),
-            (_, Passage::Cut) if !copy.policy.is_segment() && !is_external => self.lose(copy, DropReason::Cut, effects),
+            (_, LinkStatus::Partitioned) if !copy.policy.is_segment() && !is_external => {
+                self.lose(copy, DropReason::Partition, effects)
+            }
             (Some(None | Some(Connection { broken: true, .. })), _) => self.lose(copy, DropReason::Connection, effects),
-            (_, Passage::Cut) if is_external => self.outbound.insert(at_ns, copy),
-            (_, Passage::Open { extra_ns }) if is_external => {
+            (_, LinkStatus::Partitioned) if is_external => self.outbound.insert(at_ns, copy),
+            (_, LinkStatus::Open { extra_ns }) if is_external => {
                 self.outbound.insert(at_ns + extra_ns + copy.jitter_ns, copy)
             }
-            (_, Passage::Cut | Passage::Held) => {
-                effects.push(Effect::Held(copy.message.clone()));
-                self.stopped.push(copy);
+            (_, LinkStatus::Partitioned | LinkStatus::Held) => {
+                effects.push(LinkEffect::Held(copy.message.clone()));
+                self.blocked.push(copy);
             }
-            (_, Passage::Open { extra_ns }) => {
+            (_, LinkStatus::Open { extra_ns }) => {
                 let arrives_ns = at_ns + self.latency_ns + extra_ns + copy.jitter_ns;
-                let arriving = if copy.policy == Policy::Errand { &mut self.errands } else { &mut self.under_way };
+                let arriving = if copy.policy == DeliveryPolicy::AwaitedDatagram {
+                    &mut self.awaited
+                } else {
+                    &mut self.in_flight
+                };
                 arriving.insert(arrives_ns, copy);
             }
         }
     }
 
-    fn lose(&mut self, copy: Copy<M>, reason: DropReason, effects: &mut Vec<Effect<M>>) {
-        if let Some(connection) = copy.policy.frame().and_then(|flow| self.connections.get_mut(&flow)) {
-            connection.broken |= reason == DropReason::Cut;
+    fn lose(&mut self, copy: MessageCopy<M>, reason: DropReason, effects: &mut Vec<LinkEffect<M>>) {
+        if let Some(connection) =
+            copy.policy.frame_connection().and_then(|connection_id| self.connections.get_mut(&connection_id))
+        {
+            connection.broken |= reason == DropReason::Partition;
         }
-        effects.push(Effect::Lost(copy.message, reason));
+        effects.push(LinkEffect::Lost(copy.message, reason));
     }
 
-    fn arriving(&mut self, end: End) -> &mut Queue<M> {
+    fn arriving(&mut self, end: LinkEnd) -> &mut Queue<M> {
         match end {
-            End::Receiver => &mut self.under_way,
-            End::Sender => &mut self.errands,
+            LinkEnd::Receiver => &mut self.in_flight,
+            LinkEnd::Sender => &mut self.awaited,
         }
     }
 
-    /// When the next copy arrives that this end takes.
-    pub fn next_arrival_ns(&mut self, end: End) -> Option<u64> {
+    /// Returns the time of the next arrival at `end`.
+    pub fn next_arrival_ns(&mut self, end: LinkEnd) -> Option<u64> {
         self.arriving(end).next_ns()
     }
 
-    /// The earliest copy that has arrived and was not taken yet.
-    pub fn arrive(&mut self, now_ns: u64, end: End) -> Option<M> {
+    /// Takes the earliest message that has arrived at `end`.
+    pub fn take_arrived(&mut self, now_ns: u64, end: LinkEnd) -> Option<M> {
         self.arriving(end).take(now_ns).map(|(_, copy)| copy.message)
     }
 
-    /// When the next external frame is to be handed off.
+    /// Returns the time of the next handoff to the external network.
     pub(crate) fn next_handoff_ns(&self) -> Option<u64> {
         self.outbound.next_ns()
     }
@@ -334,166 +355,176 @@ impl<M: Clone> Link<M> {
         Some(frame)
     }
 
-    /// The external network has delivered frame `number`; `store` puts the received content into the message. Does nothing
-    /// if the frame was lost meanwhile, with its connection or its receiver.
+    /// Records that the external network delivered frame `number`. `store` writes the received content into the
+    /// message.
+    ///
+    /// Does nothing if the frame has since been lost with its connection or receiver.
     pub fn receive(&mut self, number: u64, store: impl FnOnce(&mut M)) {
         let index = self.handed_off.copies().position(|copy| copy.number == number);
         if let Some((due_ns, mut copy)) = index.and_then(|index| self.handed_off.0.remove(index)) {
             store(&mut copy.message);
-            self.under_way.insert(due_ns, copy);
+            self.in_flight.insert(due_ns, copy);
         }
     }
 
-    /// Whether [`Link::expire`] would find a frame.
+    /// Returns whether [`Link::expire`] would drop a frame.
     pub(crate) fn has_overdue(&self, now_ns: u64) -> bool {
         self.handed_off.next_ns().is_some_and(|due_ns| due_ns < now_ns)
     }
 
     /// Reports as lost every frame that was due before `now_ns` and that the external network has not delivered.
-    pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<Effect<M>> {
+    pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
         let mut effects = Vec::new();
         while let Some((due_ns, copy)) = now_ns.checked_sub(1).and_then(|before_ns| self.handed_off.take(before_ns)) {
-            let met_partition = self.state.cut || due_ns - self.latency_ns < self.repaired_ns;
+            let met_partition = self.state.partitioned || due_ns - self.latency_ns < self.repaired_ns;
             // Otherwise no process was listening.
-            self.lose(copy, if met_partition { DropReason::Cut } else { DropReason::Connection }, &mut effects);
+            self.lose(copy, if met_partition { DropReason::Partition } else { DropReason::Connection }, &mut effects);
         }
         effects
     }
 
-    /// The active faults have changed the link. A copy that leaves at this instant meets the new state.
-    pub fn changed(&mut self, now_ns: u64, state: LinkState) -> Vec<Effect<M>> {
+    /// Applies a new fault state. Copies that depart at `now_ns` are subject to the new state.
+    pub fn set_state(&mut self, now_ns: u64, state: LinkState) -> Vec<LinkEffect<M>> {
         let mut effects = now_ns.checked_sub(1).map(|before_ns| self.depart(before_ns)).unwrap_or_default();
         let was = std::mem::replace(&mut self.state, state);
-        if state.cut && !was.cut {
-            self.sever(now_ns, &mut effects);
+        if state.partitioned && !was.partitioned {
+            self.start_partition(now_ns, &mut effects);
         }
-        if was.cut && !state.cut {
+        if was.partitioned && !state.partitioned {
             self.repaired_ns = now_ns;
         }
-        if (was.cut || was.hold) && matches!(state.passage(), Passage::Open { .. }) {
-            self.release(now_ns, was.cut);
+        if (was.partitioned || was.hold) && matches!(state.status(), LinkStatus::Open { .. }) {
+            self.release(now_ns, was.partitioned);
         }
         effects.extend(self.depart(now_ns));
         effects
     }
 
-    /// A cut begins: copies under way or held are lost. An idle connection survives the cut, as in reality.
-    fn sever(&mut self, now_ns: u64, effects: &mut Vec<Effect<M>>) {
-        for copy in std::mem::take(&mut self.stopped) {
+    /// Starts a partition, dropping the copies that are in flight or held. Idle connections survive, as they do with
+    /// TCP.
+    fn start_partition(&mut self, now_ns: u64, effects: &mut Vec<LinkEffect<M>>) {
+        for copy in std::mem::take(&mut self.blocked) {
             match copy.policy {
-                Policy::Segment(_) => self.stopped.push(copy),
-                Policy::External(_) => self.outbound.insert(now_ns, copy),
-                _ => self.lose(copy, DropReason::Cut, effects),
+                DeliveryPolicy::Segment(_) => self.blocked.push(copy),
+                DeliveryPolicy::External(_) => self.outbound.insert(now_ns, copy),
+                _ => self.lose(copy, DropReason::Partition, effects),
             }
         }
-        for end in [End::Receiver, End::Sender] {
+        for end in [LinkEnd::Receiver, LinkEnd::Sender] {
             for copy in self.arriving(end).extract(|_, at_ns| at_ns > now_ns) {
                 match copy.policy.is_segment() {
                     true => {
-                        effects.push(Effect::Held(copy.message.clone()));
-                        self.stopped.push(copy);
+                        effects.push(LinkEffect::Held(copy.message.clone()));
+                        self.blocked.push(copy);
                     }
-                    false => self.lose(copy, DropReason::Cut, effects),
+                    false => self.lose(copy, DropReason::Partition, effects),
                 }
             }
         }
     }
 
-    /// The link is open again: waiting copies leave. After a cut, a stream's segments leave at their sender's next try.
-    fn release(&mut self, now_ns: u64, after_cut: bool) {
-        let stopped = std::mem::take(&mut self.stopped);
-        let mut oldest_ns: BTreeMap<Flow, u64> = BTreeMap::new();
+    /// Releases the blocked copies. After a partition, segments depart at their next retransmission.
+    fn release(&mut self, now_ns: u64, after_partition: bool) {
+        let stopped = std::mem::take(&mut self.blocked);
+        let mut oldest_ns: BTreeMap<ConnectionId, u64> = BTreeMap::new();
         for copy in &stopped {
-            if let Policy::Segment(stream) = copy.policy {
+            if let DeliveryPolicy::Segment(stream) = copy.policy {
                 let oldest_ns = oldest_ns.entry(stream).or_insert(copy.sent_ns);
                 *oldest_ns = copy.sent_ns.min(*oldest_ns);
             }
         }
         for copy in stopped {
             let at_ns = match copy.policy {
-                Policy::Segment(stream) if after_cut => next_try_ns(oldest_ns[&stream], now_ns),
+                DeliveryPolicy::Segment(stream) if after_partition => {
+                    next_retransmission_ns(oldest_ns[&stream], now_ns)
+                }
                 _ => now_ns,
             };
-            self.leaving.insert(at_ns, copy);
+            self.departing.insert(at_ns, copy);
         }
     }
 
-    /// Frames may be sent on this connection, and wait until it is open.
-    pub fn opening(&mut self, flow: Flow) {
-        self.connections.insert(flow, Connection { stage: Stage::Opening, broken: false });
+    /// Starts opening a connection. Frames sent on it wait until it is open.
+    pub fn start_opening(&mut self, connection_id: ConnectionId) {
+        self.connections.insert(connection_id, Connection { stage: Stage::Opening, broken: false });
     }
 
-    /// The connection is open: what waited for it leaves.
-    pub fn open(&mut self, now_ns: u64, flow: Flow) -> Vec<Effect<M>> {
-        self.connections.insert(flow, Connection { stage: Stage::Open, broken: false });
-        for copy in self.unconnected.extract_if(.., |copy| copy.policy.frame() == Some(flow)) {
-            self.leaving.insert(now_ns, copy);
+    /// Marks a connection as open and sends the frames that were waiting for it.
+    pub fn open(&mut self, now_ns: u64, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
+        self.connections.insert(connection_id, Connection { stage: Stage::Open, broken: false });
+        for copy in self.unconnected.extract_if(.., |copy| copy.policy.frame_connection() == Some(connection_id)) {
+            self.departing.insert(now_ns, copy);
         }
         self.depart(now_ns)
     }
 
-    /// The sender closes the connection: what it has sent goes on.
-    pub fn close(&mut self, flow: Flow) {
-        if let Some(connection) = self.connections.get_mut(&flow) {
+    /// Closes a connection at the sender. Frames already sent are still delivered.
+    pub fn close(&mut self, connection_id: ConnectionId) {
+        if let Some(connection) = self.connections.get_mut(&connection_id) {
             connection.stage = Stage::Closed;
         }
-        let waiting = self.leaving.copies().chain(&self.stopped);
-        let used: BTreeSet<Flow> = waiting.filter_map(|copy| copy.policy.frame()).collect();
-        self.connections.retain(|flow, connection| connection.stage != Stage::Closed || used.contains(flow));
+        let waiting = self.departing.copies().chain(&self.blocked);
+        let used: BTreeSet<ConnectionId> = waiting.filter_map(|copy| copy.policy.frame_connection()).collect();
+        self.connections
+            .retain(|connection_id, connection| connection.stage != Stage::Closed || used.contains(connection_id));
     }
 
-    /// The connection cannot be opened, or its receiver has closed it: what is on it is lost.
-    pub fn abandon(&mut self, flow: Flow) -> Vec<Effect<M>> {
-        self.connections.remove(&flow);
-        self.drain(DropReason::Connection, |copy, _| copy.policy.frame() == Some(flow))
+    /// Drops a connection and its frames, because it could not be opened or the receiver closed it.
+    pub fn abandon(&mut self, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
+        self.connections.remove(&connection_id);
+        self.drain(DropReason::Connection, |copy, _| copy.policy.frame_connection() == Some(connection_id))
     }
 
-    /// The process at the sending end is gone.
-    pub(crate) fn sender_died(&mut self) -> Vec<Effect<M>> {
+    /// Drops the messages that do not survive a crash of the sender.
+    pub(crate) fn on_sender_crash(&mut self) -> Vec<LinkEffect<M>> {
         self.connections.retain(|_, connection| connection.stage != Stage::Opening);
         self.drain(DropReason::Crash, |copy, arrives_ns| match copy.policy {
-            Policy::Frame(_) | Policy::External(_) => arrives_ns.is_none(),
-            Policy::Errand => true,
-            Policy::Segment(_) | Policy::Datagram => false,
+            DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) => arrives_ns.is_none(),
+            DeliveryPolicy::AwaitedDatagram => true,
+            DeliveryPolicy::Segment(_) | DeliveryPolicy::Datagram => false,
         })
     }
 
-    /// The process at the receiving end is gone. Everything under way to it is lost.
-    pub(crate) fn receiver_died(&mut self) -> Vec<Effect<M>> {
+    /// Drops the frames and datagrams in flight to a crashed receiver.
+    pub(crate) fn on_receiver_crash(&mut self) -> Vec<LinkEffect<M>> {
         self.drain(DropReason::Crash, |copy, arrives_ns| !copy.policy.is_segment() && arrives_ns.is_some())
     }
 
-    /// A process starts at the receiving end: what arrived while there was none is lost.
-    pub(crate) fn receiver_starts(&mut self, now_ns: u64) -> Vec<Effect<M>> {
+    /// Drops the messages that arrived while the receiver was down.
+    pub(crate) fn on_receiver_start(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
         self.drain(DropReason::Connection, |copy, arrives_ns| {
-            matches!(copy.policy, Policy::Frame(_) | Policy::External(_) | Policy::Datagram)
+            matches!(copy.policy, DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) | DeliveryPolicy::Datagram)
                 && arrives_ns.is_some_and(|at_ns| at_ns <= now_ns)
         })
     }
 
-    /// The run ends: a copy that was sent before this instant and has not arrived is lost.
-    pub fn settle(&mut self, before_ns: u64) -> Vec<Effect<M>> {
+    /// At the end of a run, drops the undelivered frames and datagrams that were sent before `before_ns`.
+    pub fn drop_undelivered(&mut self, before_ns: u64) -> Vec<LinkEffect<M>> {
         self.drain(DropReason::Connection, |copy, _| !copy.policy.is_segment() && copy.sent_ns < before_ns)
     }
 
-    /// Loses every copy for which `is_lost` holds; it is given the copy's arrival time if the copy is under way.
-    fn drain(&mut self, reason: DropReason, is_lost: impl Fn(&Copy<M>, Option<u64>) -> bool) -> Vec<Effect<M>> {
-        let mut lost: Vec<Copy<M>> = Vec::new();
-        for waiting in [&mut self.leaving, &mut self.outbound] {
+    /// Drops every copy for which `is_lost` holds. Its second argument is the arrival time, if the copy is in flight.
+    fn drain(
+        &mut self,
+        reason: DropReason,
+        is_lost: impl Fn(&MessageCopy<M>, Option<u64>) -> bool,
+    ) -> Vec<LinkEffect<M>> {
+        let mut lost: Vec<MessageCopy<M>> = Vec::new();
+        for waiting in [&mut self.departing, &mut self.outbound] {
             lost.extend(waiting.extract(|copy, _| is_lost(copy, None)));
         }
         lost.extend(self.unconnected.extract_if(.., |copy| is_lost(copy, None)));
-        lost.extend(self.stopped.extract_if(.., |copy| is_lost(copy, None)));
-        for arriving in [&mut self.under_way, &mut self.errands, &mut self.handed_off] {
+        lost.extend(self.blocked.extract_if(.., |copy| is_lost(copy, None)));
+        for arriving in [&mut self.in_flight, &mut self.awaited, &mut self.handed_off] {
             lost.extend(arriving.extract(|copy, at_ns| is_lost(copy, Some(at_ns))));
         }
         lost.sort_by_key(|copy| copy.number);
-        lost.into_iter().map(|copy| Effect::Lost(copy.message, reason)).collect()
+        lost.into_iter().map(|copy| LinkEffect::Lost(copy.message, reason)).collect()
     }
 }
 
-/// When a segment first sent at `sent_ns` is tried again, at or after `now_ns`.
-fn next_try_ns(sent_ns: u64, now_ns: u64) -> u64 {
+/// Returns the first retransmission time, at or after `now_ns`, of a segment first sent at `sent_ns`.
+fn next_retransmission_ns(sent_ns: u64, now_ns: u64) -> u64 {
     let (mut at_ns, mut wait_ns) = (sent_ns, RETRANSMIT_NS);
     while at_ns < now_ns {
         at_ns += wait_ns;

@@ -1,63 +1,64 @@
-//! This program in another role, in namespaces of its own, where it may do what needs root elsewhere: run other people's programs in
-//! a sandbox, mount file systems.
+//! Running programs in Linux namespaces, which lets an unprivileged user sandbox third-party programs and mount file
+//! systems.
 
 use std::path::Path;
 use std::process::Command;
 
-/// What `unshare` is to make, and how its child ends.
-const NAMESPACES: [&str; 6] = ["--pid", "--fork", "--kill-child=KILL", "--mount", "--mount-proc", "--net"];
-/// And of users: in it this user is root, and may make the others.
-const USERS: [&str; 2] = ["--user", "--map-root-user"];
+/// The `unshare` options that create the namespaces and tie the child's lifetime to its parent.
+const NAMESPACE_ARGS: [&str; 6] = ["--pid", "--fork", "--kill-child=KILL", "--mount", "--mount-proc", "--net"];
+/// The `unshare` options for a user namespace, in which the current user is root and may create the other namespaces.
+const USER_NAMESPACE_ARGS: [&str; 2] = ["--user", "--map-root-user"];
 
-/// What a container must be given in which file systems are mounted.
-pub(crate) const IN_A_CONTAINER: &str =
+/// A hint on the privileges that a container needs to mount file systems.
+pub(crate) const CONTAINER_HINT: &str =
     "a container needs `--device /dev/fuse --cap-add SYS_ADMIN --security-opt apparmor=unconfined`";
 
-/// The command that runs this program, in a role, in namespaces of its own.
+/// Returns a command that runs `program` with the argument `role` in new PID, mount and network namespaces.
 ///
-/// Whatever dies first, the kernel ends the rest: `setpriv` has `unshare` killed when the thread that starts it ends,
-/// `--kill-child` has this program killed when `unshare` dies, and it is the first process of a process namespace, with which
-/// all others end.
-pub fn contained(program: &Path, role: &str, has_users: bool) -> Command {
+/// No process can be left behind. `setpriv` kills `unshare` when the spawning thread exits, `--kill-child` then kills
+/// `program`, and the kernel kills the rest of the PID namespace with its first process.
+pub fn sandboxed_command(program: &Path, role: &str, with_user_namespace: bool) -> Command {
     let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "KILL", "unshare"]).args(has_users.then_some(USERS).into_iter().flatten());
-    command.args(NAMESPACES).arg(program).arg(role);
+    command
+        .args(["--pdeathsig", "KILL", "unshare"])
+        .args(with_user_namespace.then_some(USER_NAMESPACE_ARGS).into_iter().flatten());
+    command.args(NAMESPACE_ARGS).arg(program).arg(role);
     command
 }
 
-/// The command that runs a program where it may mount file systems, which no other program sees.
-pub fn mounting(program: &Path) -> Command {
+/// Returns a command that runs `program` in a private mount namespace, where it may mount file systems.
+pub fn mount_namespace_command(program: &Path) -> Command {
     let mut command = Command::new("unshare");
-    command.args(USERS).arg("--mount").arg(program);
+    command.args(USER_NAMESPACE_ARGS).arg("--mount").arg(program);
     command
 }
 
-/// The reason why [`mounting`] does not work on this machine.
+/// The reason why [`mount_namespace_command`] does not work on this machine.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MountError {
     /// `unshare` could not be started.
-    #[error("there is no command `unshare` (Debian's package util-linux): {0}")]
+    #[error("cannot run `unshare` (Debian package util-linux): {0}")]
     NoUnshare(#[from] std::io::Error),
     /// `unshare` failed with this message.
-    #[error("{}; {IN_A_CONTAINER}", restricted(.0))]
+    #[error("{}; {CONTAINER_HINT}", restriction_message(.0))]
     Restricted(String),
 }
 
-/// Checks that [`mounting`] works here.
+/// Checks that [`mount_namespace_command`] works on this machine.
 ///
 /// # Errors
-/// If it does not; the message has the remedy.
-pub fn may_mount() -> Result<(), MountError> {
-    let done = mounting(Path::new("true")).output()?;
-    let complaint = String::from_utf8_lossy(&done.stderr).trim().to_owned();
-    if done.status.success() { Ok(()) } else { Err(MountError::Restricted(complaint)) }
+/// Returns an error, with a suggested fix, if `unshare` is missing or not permitted.
+pub fn check_can_mount() -> Result<(), MountError> {
+    let output = mount_namespace_command(Path::new("true")).output()?;
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    if output.status.success() { Ok(()) } else { Err(MountError::Restricted(stderr)) }
 }
 
-/// What to say when `unshare` complains.
-pub fn restricted(complaint: &str) -> String {
+/// Formats an error message, with suggested fixes, from the stderr of a failed `unshare`.
+pub fn restriction_message(stderr: &str) -> String {
     format!(
-        "this user may not make namespaces ({complaint}). Some distributions restrict them: allow them with\n  \
+        "cannot create namespaces as this user ({stderr}). Some distributions restrict them. Allow them with\n  \
          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0   (Ubuntu 23.10 and later)\n  \
          sudo sysctl kernel.unprivileged_userns_clone=1               (older Debian)\n\
          or run the command with sudo"

@@ -1,5 +1,7 @@
-//! Panics of a node. They end its process, as an abort would, and not the run: the checks must see the state that the
-//! panic left behind.
+//! Catching of node panics.
+//!
+//! A panic ends the node's process, as an abort would, but not the run, so that the checkers see the state that it left
+//! behind.
 
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
@@ -7,65 +9,62 @@ use std::sync::Once;
 
 thread_local! {
     /// Whether this thread is inside [`catch`].
-    static INSIDE: Cell<bool> = const { Cell::new(false) };
-    /// The message and place of the panic.
-    static SAID: RefCell<String> = const { RefCell::new(String::new()) };
+    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+    /// The location and message of the last panic.
+    static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// A panic that was caught, as `place: message`.
+/// A caught panic, formatted as `location: message`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Caught(pub String);
+pub struct CaughtPanic(pub String);
 
-/// Calls `f`. A panic in it is kept off the screen and returned.
+/// Calls `f` and catches any panic without printing it.
 ///
 /// # Errors
-/// When `f` panics. Whatever it had borrowed may be half changed.
-pub fn catch<T>(f: impl FnOnce() -> T) -> Result<T, Caught> {
+/// Returns an error if `f` panics. Data borrowed by `f` may be left in an inconsistent state.
+pub fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        let before = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| match INSIDE.get() {
-            true => say(describe(info)),
-            false => before(info),
+        let previous_hook = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |info| match IS_CATCHING.get() {
+            true => store_panic(describe(info)),
+            false => previous_hook(info),
         }));
     });
-    let outside = INSIDE.replace(true);
+    let was_catching = IS_CATCHING.replace(true);
     let result = catch_unwind(AssertUnwindSafe(f));
-    INSIDE.set(outside);
-    result.map_err(|_| Caught(SAID.take()))
+    IS_CATCHING.set(was_catching);
+    result.map_err(|_| CaughtPanic(LAST_PANIC.take()))
 }
 
-/// As [`catch`], but a panic counts as well that something in `f` caught, as tokio does with those of its tasks.
-///
-/// # Errors
-/// As [`catch`].
-pub(crate) fn watch<T>(f: impl FnOnce() -> T) -> Result<T, Caught> {
-    SAID.take();
+/// Like [`catch`], but also reports panics that were caught inside `f`, such as those of tokio tasks.
+pub(crate) fn catch_including_nested<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    LAST_PANIC.take();
     let result = catch(f)?;
-    match SAID.take() {
-        said if said.is_empty() => Ok(result),
-        said => Err(Caught(said)),
+    match LAST_PANIC.take() {
+        message if message.is_empty() => Ok(result),
+        message => Err(CaughtPanic(message)),
     }
 }
 
-/// Notes a panic. That of a runtime which shuts down because of another one says nothing about the cause.
-fn say(panic: String) {
-    SAID.with_borrow_mut(|said| {
-        if said.is_empty() || !panic.ends_with("on unhandled panic") {
-            *said = panic;
+/// Stores a panic message. A runtime's follow-up panic at shutdown does not replace the original cause.
+fn store_panic(panic: String) {
+    LAST_PANIC.with_borrow_mut(|message| {
+        if message.is_empty() || !panic.ends_with("on unhandled panic") {
+            *message = panic;
         }
     });
 }
 
-/// A panic's place and message, in one line that is the same on every machine.
+/// Formats a panic's location and message as one machine-independent line.
 fn describe(info: &PanicHookInfo<'_>) -> String {
-    let text = info.payload_as_str().unwrap_or("without a message").replace('\n', " ");
-    info.location().map_or(text.clone(), |at| format!("{}:{}: {text}", portable(at.file()), at.line()))
+    let text = info.payload_as_str().unwrap_or("no message").replace('\n', " ");
+    info.location().map_or(text.clone(), |at| format!("{}:{}: {text}", portable_path(at.file()), at.line()))
 }
 
-/// A source file's path without the parts that differ from machine to machine.
-fn portable(file: &str) -> &str {
+/// Strips the machine-specific prefix from a source path.
+fn portable_path(file: &str) -> &str {
     // `~/.cargo/registry/src/INDEX/CRATE-VERSION/src/...` and `/rustc/COMMIT/library/...`
     let after =
         |root: &str| file.split_once(root).and_then(|(_, rest)| rest.split_once(['/', '\\'])).map(|(_, rest)| rest);
@@ -77,18 +76,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_comes_back_as_its_message() {
+    fn panic_is_returned_as_its_message() {
         assert_eq!(catch(|| 7), Ok(7));
-        let said = catch(|| panic!("sixty is\ntoo much")).unwrap_err().0;
-        assert!(said.starts_with(file!()) && said.ends_with(": sixty is too much"), "{said}");
+        let message = catch(|| panic!("sixty is\ntoo much")).unwrap_err().0;
+        assert!(message.starts_with(file!()) && message.ends_with(": sixty is too much"), "{message}");
         assert!(catch(|| Vec::<u8>::new()[1]).unwrap_err().0.contains("index out of bounds"));
     }
 
     #[test]
     fn paths_are_the_same_on_every_machine() {
         let crates = "/home/me/.cargo/registry/src/index.crates.io-1949/openraft-0.9.25/src/raft.rs";
-        assert_eq!(portable(crates), "openraft-0.9.25/src/raft.rs");
-        assert_eq!(portable("/rustc/59807616/library/alloc/src/vec.rs"), "library/alloc/src/vec.rs");
-        assert_eq!(portable("crates/sim/src/host/panics.rs"), "crates/sim/src/host/panics.rs");
+        assert_eq!(portable_path(crates), "openraft-0.9.25/src/raft.rs");
+        assert_eq!(portable_path("/rustc/59807616/library/alloc/src/vec.rs"), "library/alloc/src/vec.rs");
+        assert_eq!(portable_path("crates/sim/src/host/panics.rs"), "crates/sim/src/host/panics.rs");
     }
 }

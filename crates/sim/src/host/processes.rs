@@ -1,7 +1,7 @@
-//! The state of a run's processes for the simulator: which are paused, which have panicked, which lose power.
+//! Process state shared with the simulator: pauses, panics and pending power losses.
 
 use super::lock;
-use super::task::Gate;
+use super::task::PauseGate;
 use crate::fault::state::ProcessState;
 use rand::Rng;
 use schism_trace::HostId;
@@ -13,103 +13,103 @@ use tokio::runtime::Handle;
 
 /// A panic of a node.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Panic {
+pub struct NodePanic {
     /// The node.
     pub host: HostId,
-    /// When, in nanoseconds of the run.
+    /// The time of the panic, in nanoseconds since the start of the run.
     pub t_ns: u64,
-    /// Its place and message.
-    pub said: String,
+    /// The source location and message.
+    pub message: String,
 }
 
-/// The state that the faults gave each process before a change and after it, by host.
-pub type Change = [Vec<ProcessState>; 2];
+/// The states of all processes, indexed by host, before and after a fault change.
+pub type ProcessStateChange = [Vec<ProcessState>; 2];
 
-/// The state of the processes.
-pub struct Processes {
-    gates: Vec<Gate>,
+/// The state of all processes in a run.
+pub struct ProcessTable {
+    gates: Vec<PauseGate>,
     runtimes: Mutex<BTreeMap<HostId, Handle>>,
-    /// By host, what decides in which order ready tasks run.
+    /// The random stream of each host that orders its ready tasks.
     orders: Vec<Mutex<Stream>>,
-    panics: Mutex<Vec<Panic>>,
-    /// Power losses whose operation has been reached.
-    struck: Mutex<Vec<u32>>,
-    /// What the code of a test did to processes.
-    changes: Mutex<Vec<Change>>,
-    /// Whether something was added to the three lists above since this was last asked.
-    have_news: AtomicBool,
+    panics: Mutex<Vec<NodePanic>>,
+    /// Power losses whose disk operation has been reached.
+    due_power_losses: Mutex<Vec<u32>>,
+    /// Process state changes made by test code.
+    changes: Mutex<Vec<ProcessStateChange>>,
+    /// Whether `panics`, `due_power_losses` or `changes` has grown since the flag was last taken.
+    has_updates: AtomicBool,
 }
 
-impl Processes {
-    /// Processes of so many hosts, in a run of this seed.
-    pub fn new(hosts: usize, seed: u64) -> Processes {
-        Processes {
-            gates: (0..hosts).map(|_| Gate::default()).collect(),
+impl ProcessTable {
+    /// Creates the table for a run with the given number of hosts and seed.
+    pub fn new(hosts: usize, seed: u64) -> ProcessTable {
+        ProcessTable {
+            gates: (0..hosts).map(|_| PauseGate::default()).collect(),
             runtimes: Mutex::default(),
             orders: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
             panics: Mutex::default(),
-            struck: Mutex::default(),
+            due_power_losses: Mutex::default(),
             changes: Mutex::default(),
-            have_news: AtomicBool::new(false),
+            has_updates: AtomicBool::new(false),
         }
     }
 
-    /// The switch that stops a host's tasks.
-    pub fn gate(&self, host: HostId) -> &Gate {
+    /// Returns the gate that pauses the tasks of `host`.
+    pub fn gate(&self, host: HostId) -> &PauseGate {
         &self.gates[host.index()]
     }
 
     /// Sets the runtime on which a host's process runs.
-    pub(crate) fn runs_on(&self, host: HostId, runtime: Handle) {
+    pub(crate) fn set_runtime(&self, host: HostId, runtime: Handle) {
         lock(&self.runtimes).insert(host, runtime);
     }
 
-    /// Whether a process panicked, was changed by a test, or lost its power by an operation, since the last call.
-    pub(crate) fn have_news(&self) -> bool {
-        self.have_news.swap(false, Ordering::Relaxed)
+    /// Returns whether a panic, a manual change or a deferred power loss has occurred since the last call.
+    pub(crate) fn take_has_updates(&self) -> bool {
+        self.has_updates.swap(false, Ordering::Relaxed)
     }
 
-    /// A random number for the order of a host's tasks.
-    pub(super) fn draw(&self, host: HostId) -> u64 {
+    /// Samples a number that decides the order of a host's tasks.
+    pub(super) fn sample_task_order(&self, host: HostId) -> u64 {
         lock(&self.orders[host.index()]).next_u64()
     }
 
-    /// The runtime on which a host's process runs, or ran last.
+    /// Returns the runtime of the current or most recent process of `host`.
     pub fn runtime(&self, host: HostId) -> Option<Handle> {
         lock(&self.runtimes).get(&host).cloned()
     }
 
-    /// A node's process panicked: none of its tasks runs any more, and the simulator will kill it.
-    pub(super) fn panicked(&self, panic: Panic) {
+    /// Records a panic and stops the node's tasks until the simulator crashes the process.
+    pub(super) fn report_panic(&self, panic: NodePanic) {
         self.gate(panic.host).pause();
         lock(&self.panics).push(panic);
-        self.have_news.store(true, Ordering::Relaxed);
+        self.has_updates.store(true, Ordering::Relaxed);
     }
 
-    /// The panics of nodes since the last call.
-    pub fn take_panics(&self) -> Vec<Panic> {
+    /// Takes the panics recorded since the last call.
+    pub fn take_panics(&self) -> Vec<NodePanic> {
         std::mem::take(&mut lock(&self.panics))
     }
 
-    /// The code of a test changed the state of processes. The simulator carries it out after this step.
-    pub(super) fn changed(&self, change: Change) {
+    /// Queues a state change made by test code, which the simulator applies after the current step.
+    pub(super) fn push_change(&self, change: ProcessStateChange) {
         lock(&self.changes).push(change);
-        self.have_news.store(true, Ordering::Relaxed);
+        self.has_updates.store(true, Ordering::Relaxed);
     }
 
-    /// What tests changed since the last call, in order.
-    pub(crate) fn take_changes(&self) -> Vec<Change> {
+    /// Takes the queued state changes, in order.
+    pub(crate) fn take_changes(&self) -> Vec<ProcessStateChange> {
         std::mem::take(&mut lock(&self.changes))
     }
 
-    /// A power loss's operation has been reached. The simulator carries out the loss at its next step.
-    pub(super) fn strike(&self, fault: u32) {
-        lock(&self.struck).push(fault);
-        self.have_news.store(true, Ordering::Relaxed);
+    /// Queues a power loss whose disk operation has been reached. The simulator applies it in its next step.
+    pub(super) fn push_power_loss(&self, fault: u32) {
+        lock(&self.due_power_losses).push(fault);
+        self.has_updates.store(true, Ordering::Relaxed);
     }
 
-    /// The power losses whose operation was reached since the last call.
-    pub(crate) fn take_struck(&self) -> Vec<u32> {
-        std::mem::take(&mut lock(&self.struck))
+    /// Takes the queued power losses.
+    pub(crate) fn take_power_losses(&self) -> Vec<u32> {
+        std::mem::take(&mut lock(&self.due_power_losses))
     }
 }

@@ -1,20 +1,20 @@
-//! Byte streams between hosts, for systems that bring their own protocol: HTTP, gRPC, a home-made one.
+//! TCP-like byte streams between hosts, for systems with their own protocol, such as HTTP or gRPC.
 //!
-//! To the programs at its ends a [`Stream`] behaves as a TCP connection does: bytes arrive once and in order, or late,
-//! or never. What the network does to a segment shows as time. A lost segment is sent again after a retransmission
-//! time-out and holds up all that follow (head-of-line blocking). During a cut the sender goes on trying, at doubling
-//! intervals, and the stream continues once the cut has ended. A killed process closes its streams, as its kernel
-//! would. Connecting to a host whose process is down, or to a port without a listener, is refused after a round trip;
-//! during a cut it hangs.
+//! A [`Stream`] delivers bytes at most once and in order, so network faults appear as delays. A lost segment is
+//! retransmitted after a timeout and blocks all later ones (head-of-line blocking). During a partition the sender
+//! retransmits with exponential backoff, and the stream resumes after the partition heals. A crashed process closes its
+//! streams, as a kernel would. Connecting to a crashed host or a closed port is refused after a round trip, and
+//! connecting across a partition hangs.
 //!
-//! Not modelled: congestion control, bandwidth, TIME_WAIT, keep-alive, loss of acknowledgements. The kernel discards
-//! duplicates: a fault that does nothing else has no effect on a stream, and is reported as such.
+//! Congestion control, bandwidth, TIME_WAIT, keep-alive and the loss of acknowledgements are not modelled. Duplicate
+//! segments are discarded, so a fault that only duplicates messages has no effect on a stream and is reported as
+//! ineffective.
 
-use super::carrier::{Body, Letter};
-use super::fabric::{Fabric, Sending};
-use super::link::{Flow, Policy};
-use super::pipe::{Arrived, Backlog, Pending, Pipe, Port};
-use super::turn::Turn;
+use super::fabric::{Fabric, OutgoingMessage};
+use super::link::{ConnectionId, DeliveryPolicy};
+use super::network::{MessageBody, MessageMeta};
+use super::stream_table::{Backlog, PendingConnection, Pipe, Port, ReceivedSegment};
+use super::task_order::RandomYield;
 use super::{Host, lock};
 use schism_trace::{HostId, MessageKind};
 use std::future::poll_fn;
@@ -25,48 +25,47 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The first retransmission time-out of a connection attempt (RFC 6298, 2.1); doubles with each try.
-const RETRANSMIT_CONNECT: Duration = Duration::from_secs(1);
-/// Connection attempts before a connect fails with `TimedOut` (Linux: 6 retries, about two minutes).
-const CONNECT_TRIES: u32 = 7;
-/// Bytes written and not yet read, per direction, before a writer has to wait.
-const WINDOW: usize = 65_536;
-/// The longest piece that is sent as one segment.
-const SEGMENT: usize = 16_384;
-/// Connections that wait to be accepted before further ones are refused.
-const BACKLOG: usize = 128;
+/// The initial retransmission timeout of a connection attempt (RFC 6298, section 2.1). It doubles with each attempt.
+const INITIAL_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The number of attempts before connecting fails with `TimedOut`. Linux retries six times, for about two minutes.
+const MAX_CONNECT_ATTEMPTS: u32 = 7;
+/// The number of unread bytes per direction at which writes block.
+const WINDOW_BYTES: usize = 65_536;
+const MAX_SEGMENT_BYTES: usize = 16_384;
+/// The number of pending connections at which further ones are refused.
+const MAX_BACKLOG: usize = 128;
 
-/// Bytes under way.
+/// A segment in flight.
 struct Segment {
     pipe: Arc<Mutex<Pipe>>,
     number: u64,
     bytes: Vec<u8>,
 }
 
-impl Body for Segment {
-    fn arrive(self: Arc<Self>, _: &Host, letter: &Letter) {
+impl MessageBody for Segment {
+    fn on_delivery(self: Arc<Self>, _: &Host, meta: &MessageMeta) {
         let (pipe, number) = (self.pipe.clone(), self.number);
         let bytes = Arc::try_unwrap(self).map_or_else(|shared| shared.bytes.clone(), |segment| segment.bytes);
         let reader = {
             let mut pipe = lock(&pipe);
-            pipe.arrived.insert(number, Arrived { bytes, read: 0, letter: *letter, is_delivered: false });
+            pipe.arrived.insert(number, ReceivedSegment { bytes, read: 0, meta: *meta, is_delivered: false });
             if number == pipe.read { pipe.reader.take() } else { None }
         };
         reader.into_iter().for_each(Waker::wake);
     }
 }
 
-/// A connection between two hosts. Reads and writes like a `TcpStream`; dropping it closes both directions.
+/// A simulated connection between two hosts that behaves like a `TcpStream`. Dropping it closes both directions.
 pub struct Stream {
     fabric: Arc<Fabric>,
     local: HostId,
     peer: HostId,
-    flow: Flow,
+    connection_id: ConnectionId,
     incoming: Arc<Mutex<Pipe>>,
     outgoing: Arc<Mutex<Pipe>>,
-    is_shut: bool,
-    /// For tasks that were not started with [`Host::spawn`].
-    turn: Turn,
+    is_shut_down: bool,
+    /// Reorders readers that were not started with [`Host::spawn`].
+    yielder: RandomYield,
 }
 
 impl std::fmt::Debug for Stream {
@@ -76,36 +75,46 @@ impl std::fmt::Debug for Stream {
 }
 
 impl Stream {
-    /// The end of a connection that was accepted at `local`.
-    fn accepted(fabric: &Arc<Fabric>, local: HostId, pending: Pending) -> Stream {
-        let Pending { caller: peer, flow, incoming, outgoing, .. } = pending;
-        Stream { fabric: fabric.clone(), local, peer, flow, incoming, outgoing, is_shut: false, turn: Turn::default() }
+    /// Creates the accepting end of a connection.
+    fn accepted(fabric: &Arc<Fabric>, local: HostId, pending: PendingConnection) -> Stream {
+        let PendingConnection { caller: peer, connection_id, incoming, outgoing, .. } = pending;
+        Stream {
+            fabric: fabric.clone(),
+            local,
+            peer,
+            connection_id,
+            incoming,
+            outgoing,
+            is_shut_down: false,
+            yielder: RandomYield::default(),
+        }
     }
 
-    /// The host at the other end.
+    /// Returns the remote host.
     pub fn peer(&self) -> HostId {
         self.peer
     }
 
-    /// The host at this end.
+    /// Returns the local host.
     pub fn local(&self) -> HostId {
         self.local
     }
 
-    /// The name of the connection, the same at both ends.
-    pub fn flow(&self) -> Flow {
-        self.flow
+    /// Returns the connection ID, which is the same at both ends.
+    pub fn connection_id(&self) -> ConnectionId {
+        self.connection_id
     }
 
-    /// The name of the host at the other end.
+    /// Returns the name of the remote host.
     pub fn peer_name(&self) -> &str {
         self.fabric.name(self.peer)
     }
 
-    /// Puts a segment (empty: the end of the stream) on its way.
+    /// Sends a segment. An empty segment marks the end of the stream.
     fn send(&self, bytes: &[u8]) {
         let (from, to, class) = (self.local, self.peer, MessageKind::Segment);
-        let sent = self.fabric.send(Sending { from, to, class, cause: None, payload: bytes, place: None });
+        let sent =
+            self.fabric.send(OutgoingMessage { from, to, class, cause: None, payload: bytes, attempt_number: None });
         let number = {
             let mut pipe = lock(&self.outgoing);
             pipe.unread += bytes.len();
@@ -113,19 +122,19 @@ impl Stream {
             pipe.sent - 1
         };
         let segment = Segment { pipe: self.outgoing.clone(), number, bytes: bytes.to_vec() };
-        self.fabric.carry(sent, Policy::Segment(self.flow), Arc::new(segment));
+        self.fabric.transmit(sent, DeliveryPolicy::Segment(self.connection_id), Arc::new(segment));
     }
 
-    /// Ends what this end writes.
-    pub fn shut(&mut self) {
-        if !std::mem::replace(&mut self.is_shut, true) {
+    /// Shuts down the write half of the stream.
+    pub fn shutdown_write(&mut self) {
+        if !std::mem::replace(&mut self.is_shut_down, true) {
             self.send(&[]);
         }
     }
 
-    /// The error with which writes fail, if they do.
-    fn is_refused(&self, pipe: &Pipe) -> bool {
-        self.is_shut || pipe.refused_ns.is_some_and(|refused_ns| refused_ns <= self.fabric.recorder().now_ns())
+    /// Returns whether writes fail because the stream was shut down or reset.
+    fn is_write_closed(&self, pipe: &Pipe) -> bool {
+        self.is_shut_down || pipe.reset_ns.is_some_and(|refused_ns| refused_ns <= self.fabric.recorder().now_ns())
     }
 }
 
@@ -140,18 +149,18 @@ impl AsyncRead for Stream {
                 return Poll::Pending;
             };
             if !segment.is_delivered {
-                if this.turn.waits(|| this.fabric.order(this.local), context) {
+                if this.yielder.should_yield(|| this.fabric.sample_task_order(this.local), context) {
                     return Poll::Pending;
                 }
                 segment.is_delivered = true;
-                this.fabric.recorder().record(this.local, segment.letter.delivered());
+                this.fabric.recorder().record(this.local, segment.meta.deliver_event());
             }
             let piece = &segment.bytes[segment.read..];
             let length = piece.len().min(buffer.remaining());
             buffer.put_slice(&piece[..length]);
             segment.read += length;
             pipe.unread -= length;
-            // The end of the stream stays in front: every later read finds it again.
+            // Keep the end-of-stream marker so that later reads also return EOF.
             if !segment.bytes.is_empty() && segment.read == segment.bytes.len() {
                 pipe.arrived.remove(&pipe.read);
                 pipe.read += 1;
@@ -167,16 +176,16 @@ impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let room = {
             let mut pipe = lock(&self.outgoing);
-            if self.is_refused(&pipe) {
+            if self.is_write_closed(&pipe) {
                 return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
             }
-            if pipe.unread >= WINDOW {
+            if pipe.unread >= WINDOW_BYTES {
                 pipe.writer = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            WINDOW - pipe.unread
+            WINDOW_BYTES - pipe.unread
         };
-        let length = bytes.len().min(SEGMENT).min(room);
+        let length = bytes.len().min(MAX_SEGMENT_BYTES).min(room);
         if length > 0 {
             self.send(&bytes[..length]);
         }
@@ -188,34 +197,34 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.get_mut().shut();
+        self.get_mut().shutdown_write();
         Poll::Ready(Ok(()))
     }
 }
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.shut();
-        // A cut swallows the reset: the writer then goes on, and never learns of it.
-        let resets = !self.fabric.is_cut(self.local, self.peer);
-        let latency_ns = self.fabric.one_way(self.local, self.peer).as_nanos() as u64;
+        self.shutdown_write();
+        // A partition drops the reset, so the peer keeps writing without noticing.
+        let resets = !self.fabric.is_partitioned(self.local, self.peer);
+        let latency_ns = self.fabric.one_way_latency(self.local, self.peer).as_nanos() as u64;
         let mut pipe = lock(&self.incoming);
-        pipe.refused_ns = resets.then(|| self.fabric.recorder().now_ns() + latency_ns);
+        pipe.reset_ns = resets.then(|| self.fabric.recorder().now_ns() + latency_ns);
         let writer = pipe.writer.take();
         drop(pipe);
         writer.into_iter().for_each(Waker::wake);
     }
 }
 
-/// Accepts connections on one port of a host.
-pub struct Listener {
+/// A listener that accepts stream connections on one port of a host.
+pub struct StreamListener {
     fabric: Arc<Fabric>,
     at: Port,
     backlog: Arc<Mutex<Backlog>>,
 }
 
-impl Listener {
-    /// The next connection.
+impl StreamListener {
+    /// Waits for the next connection.
     pub async fn accept(&self) -> Stream {
         let pending = poll_fn(|context| {
             let mut backlog = lock(&self.backlog);
@@ -235,10 +244,10 @@ impl Listener {
     }
 }
 
-impl Drop for Listener {
+impl Drop for StreamListener {
     fn drop(&mut self) {
         lock(&self.fabric.streams().listeners).remove(&self.at);
-        // Closing a connection that was not accepted may look at the listeners again.
+        // Release the lock first, because closing a pending connection may access the listeners.
         let waiting = std::mem::take(&mut lock(&self.backlog).waiting);
         for pending in waiting {
             drop(Stream::accepted(&self.fabric, self.at.0, pending));
@@ -247,47 +256,52 @@ impl Drop for Listener {
 }
 
 impl Host {
-    /// Listens on a port of this host.
+    /// Listens for stream connections on `port`.
     ///
     /// # Errors
-    /// `AddrInUse` when something listens there already.
-    pub fn listen(&self, port: u16) -> io::Result<Listener> {
+    /// Returns `AddrInUse` if the port is already in use.
+    pub fn listen(&self, port: u16) -> io::Result<StreamListener> {
         self.listen_at(port, false)
     }
 
-    /// As [`Host::listen`]; `is_local`: for this host only.
+    /// Like [`Host::listen`], but accepts only connections from this host if `is_local` is set.
     ///
     /// # Errors
-    /// As [`Host::listen`].
-    pub fn listen_at(&self, port: u16, is_local: bool) -> io::Result<Listener> {
+    /// Returns `AddrInUse` if the port is already in use.
+    pub fn listen_at(&self, port: u16, is_local: bool) -> io::Result<StreamListener> {
         let at = (self.id(), port);
         let mut listeners = lock(&self.fabric().streams().listeners);
         if listeners.contains_key(&at) {
-            return Err(io::Error::new(io::ErrorKind::AddrInUse, format!("{} listens on {port} already", self.name())));
+            return Err(io::Error::new(
+                io::ErrorKind::AddrInUse,
+                format!("{} is already listening on port {port}", self.name()),
+            ));
         }
         let backlog = Arc::new(Mutex::new(Backlog { is_local, ..Backlog::default() }));
         listeners.insert(at, backlog.clone());
-        Ok(Listener { fabric: self.fabric().clone(), at, backlog })
+        Ok(StreamListener { fabric: self.fabric().clone(), at, backlog })
     }
 
-    /// Connects to a port of a host, named as in scenario files (`n2`). During a cut this hangs, as a real connection
-    /// does: bound it with a time-out.
+    /// Connects to `port` on the host called `to`, such as `n2`.
+    ///
+    /// During a partition the call hangs, as a real connection attempt would, so use a timeout.
     ///
     /// # Errors
-    /// `NotFound` if there is no such host, `ConnectionRefused` if nothing listens there, `TimedOut` after two minutes
-    /// without an answer.
+    /// Returns `NotFound` if the host is unknown, `ConnectionRefused` if nothing listens on the port, and `TimedOut`
+    /// after about two minutes without a response.
     pub async fn connect(&self, to: &str, port: u16) -> io::Result<Stream> {
         let fabric = self.fabric();
-        let no_host = || io::Error::new(io::ErrorKind::NotFound, format!("no host is called `{to}`"));
+        let no_host = || io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{to}`"));
         let (from, to) = (self.id(), fabric.host(to).ok_or_else(no_host)?);
-        let mut wait = RETRANSMIT_CONNECT;
-        for _ in 0..CONNECT_TRIES {
+        let mut wait = INITIAL_CONNECT_TIMEOUT;
+        for _ in 0..MAX_CONNECT_ATTEMPTS {
             if fabric.is_open(from, to) {
-                let (fate, jitter_ns) = fabric.decide(from, to, MessageKind::Segment, None);
-                let extra_ns = fabric.with_active(|active| active.link(from, to).extra_ns) + jitter_ns + fate.delay_ns;
-                tokio::time::sleep(fabric.one_way(from, to) + Duration::from_nanos(extra_ns)).await;
-                if !fate.lost && fabric.is_open(to, from) {
-                    return self.shake_hands(to, port).await;
+                let (decision, jitter_ns) = fabric.decide(from, to, MessageKind::Segment, None);
+                let extra_ns =
+                    fabric.with_active(|active| active.link(from, to).extra_ns) + jitter_ns + decision.delay_ns;
+                tokio::time::sleep(fabric.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
+                if !decision.lost && fabric.is_open(to, from) {
+                    return self.complete_handshake(to, port).await;
                 }
             }
             tokio::time::sleep(wait).await;
@@ -296,28 +310,28 @@ impl Host {
         Err(io::ErrorKind::TimedOut.into())
     }
 
-    /// The rest of a connection attempt that has reached `to`.
-    async fn shake_hands(&self, to: HostId, port: u16) -> io::Result<Stream> {
+    /// Completes a connection attempt that has reached `to`.
+    async fn complete_handshake(&self, to: HostId, port: u16) -> io::Result<Stream> {
         let (fabric, from) = (self.fabric(), self.id());
         let backlog = lock(&fabric.streams().listeners).get(&(to, port)).cloned();
-        tokio::time::sleep(fabric.one_way(to, from)).await;
+        tokio::time::sleep(fabric.one_way_latency(to, from)).await;
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let backlog = backlog.filter(|backlog| from == to || !lock(backlog).is_local).ok_or_else(refused)?;
-        let flow = fabric.connections().next();
-        let (there, back) = (Arc::<Mutex<Pipe>>::default(), Arc::<Mutex<Pipe>>::default());
-        let ready_ns = fabric.recorder().now_ns() + fabric.one_way(from, to).as_nanos() as u64;
+        let connection_id = fabric.connections().next_id();
+        let (outbound, inbound) = (Arc::<Mutex<Pipe>>::default(), Arc::<Mutex<Pipe>>::default());
+        let ready_ns = fabric.recorder().now_ns() + fabric.one_way_latency(from, to).as_nanos() as u64;
         let acceptor = {
             let mut backlog = lock(&backlog);
-            if backlog.waiting.len() >= BACKLOG {
+            if backlog.waiting.len() >= MAX_BACKLOG {
                 return Err(refused());
             }
-            let (incoming, outgoing) = (there.clone(), back.clone());
-            backlog.waiting.push_back(Pending { ready_ns, caller: from, flow, incoming, outgoing });
+            let (incoming, outgoing) = (outbound.clone(), inbound.clone());
+            backlog.waiting.push_back(PendingConnection { ready_ns, caller: from, connection_id, incoming, outgoing });
             backlog.acceptor.take()
         };
         acceptor.into_iter().for_each(Waker::wake);
         let fabric = fabric.clone();
-        let (incoming, outgoing, turn) = (back, there, Turn::default());
-        Ok(Stream { fabric, local: from, peer: to, flow, incoming, outgoing, is_shut: false, turn })
+        let (incoming, outgoing, yielder) = (inbound, outbound, RandomYield::default());
+        Ok(Stream { fabric, local: from, peer: to, connection_id, incoming, outgoing, is_shut_down: false, yielder })
     }
 }

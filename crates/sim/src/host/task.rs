@@ -1,11 +1,11 @@
-//! Tasks that know their host and do not run while it is paused.
+//! Tasks that belong to a host and do not run while it is paused.
 //!
-//! All tasks are started with `spawn_local`. Tokio shards the tasks of `tokio::spawn` by a process-global id, and drops
-//! them shard by shard when a host crashes. The order of a crash's effects would then depend on how many tasks the
-//! *process* ever spawned.
+//! All tasks are started with `spawn_local`. Tokio shards `tokio::spawn` tasks by a process-global ID and drops them
+//! shard by shard, so the effects of a crash would otherwise depend on how many tasks the OS process had spawned
+//! before.
 
-use super::turn::Turn;
-use super::{Host, echo, lock, panics};
+use super::task_order::RandomYield;
+use super::{Host, lock, output_tags, panics};
 use schism_trace::MessageId;
 use std::cell::RefCell;
 use std::future::Future;
@@ -17,12 +17,11 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// A process: runs until it is killed.
-pub type Process = Pin<Box<dyn Future<Output = ()>>>;
+/// The main future of a simulated process, which runs until the process crashes.
+pub type ProcessFuture = Pin<Box<dyn Future<Output = ()>>>;
 
-/// How long a process that ended by itself (its storage failed, or it panicked) stays down before its supervisor starts
-/// it again.
-pub const RESTART_PAUSE: Duration = Duration::from_secs(1);
+/// The delay before a supervisor restarts a process that exited because of a storage failure or a panic.
+pub const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// The host whose task is being polled, or dropped.
@@ -33,66 +32,67 @@ tokio::task_local! {
     static CAUSE: MessageId;
 }
 
-/// The host whose task is running.
+/// Returns the host of the running task.
 ///
 /// # Panics
-/// Outside of a task started by [`spawn`]: library code that needs it must be reached through [`Host::spawn`].
-pub fn current() -> Host {
+/// Panics if the running task was not started by [`spawn`] or [`Host::spawn`].
+pub fn current_host() -> Host {
     HOST.with_borrow(Clone::clone).expect("no current host: spawn the task through Host::spawn")
 }
 
-/// Runs `f` as code of this host.
-pub fn inside<T>(host: &Host, f: impl FnOnce() -> T) -> T {
+/// Calls `f` with `host` as the current host.
+pub fn with_current_host<T>(host: &Host, f: impl FnOnce() -> T) -> T {
     let mut current = Some(host.clone());
-    let _inside = Inside::enter(&mut current);
+    let _inside = CurrentHostGuard::enter(&mut current);
     f()
 }
 
-/// The message that the running task is handling, if it handles one.
-pub fn cause() -> Option<MessageId> {
+/// Returns the message that the running task is handling, if any.
+pub fn current_cause() -> Option<MessageId> {
     CAUSE.try_with(|cause| *cause).ok()
 }
 
-/// Runs `future` as the handler of `message`: what it sends names that message as its cause.
-pub(crate) async fn handling<F: Future>(message: MessageId, future: F) -> F::Output {
+/// Runs `future` as the handler of `message`, which becomes the cause of every message that it sends.
+pub(crate) async fn with_cause<F: Future>(message: MessageId, future: F) -> F::Output {
     CAUSE.scope(message, future).await
 }
 
-/// Starts a task of `host`'s process.
+/// Spawns a task in the process of `host`.
 ///
 /// # Panics
-/// In a task of another host: it would run on that one's runtime, by its clock, and die with it.
+/// Panics if called from a task of another host, because the new task would use that host's runtime and clock and end
+/// with its process.
 pub fn spawn<F>(host: Host, future: F) -> JoinHandle<F::Output>
 where
     F: Future + 'static,
     F::Output: 'static,
 {
     let spawner = HOST.with_borrow(|current| current.as_ref().map_or(host.id(), Host::id));
-    assert!(spawner == host.id(), "a task of {spawner} starts one of {host:?}, which would run on the wrong host");
-    let (current, turn, future) = (Some(host.clone()), Turn::default(), Some(Box::pin(future) as _));
-    tokio::task::spawn_local(Gated::<F::Output> { host, current, turn, future })
+    assert!(spawner == host.id(), "a task of {spawner} cannot spawn a task of {host:?}");
+    let (current, yielder, future) = (Some(host.clone()), RandomYield::default(), Some(Box::pin(future) as _));
+    tokio::task::spawn_local(HostTask::<F::Output> { host, current, yielder, future })
 }
 
-/// Whether a process runs, and the tasks that wait for it to run again.
+/// The pause flag of a process, with the tasks that are waiting for it to resume.
 #[derive(Default)]
-pub struct Gate {
-    /// Every task asks at each of its steps.
+pub struct PauseGate {
+    /// Checked on every poll of every task.
     is_paused: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
 }
 
-impl Gate {
-    /// Stops every task of the process at its next step.
+impl PauseGate {
+    /// Stops every task of the process at its next poll.
     pub(crate) fn pause(&self) {
         self.is_paused.store(true, Ordering::Relaxed);
     }
 
-    /// Whether they are stopped.
+    /// Returns whether the process is paused.
     pub fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
     }
 
-    /// Lets the tasks go on.
+    /// Resumes the process and wakes its tasks.
     pub(crate) fn resume(&self) {
         self.is_paused.store(false, Ordering::Relaxed);
         let waiting = std::mem::take(&mut *lock(&self.waiting));
@@ -108,50 +108,51 @@ impl Gate {
     }
 }
 
-/// A future that knows its host, and is not polled while that is paused. Its type is erased: what runs a task, tokio's share
-/// of it too, is compiled once for each result and not once for each task.
-struct Gated<T> {
+/// A future that belongs to a host and is not polled while the host is paused. The inner future is boxed so that the
+/// task machinery is compiled once per output type, not once per task.
+struct HostTask<T> {
     host: Host,
-    /// The host again; while this is inside, what [`HOST`] held before.
+    /// A second handle to the host. During a poll, it holds the previous value of [`HOST`] instead.
     current: Option<Host>,
-    turn: Turn,
-    /// `None` only while it is dropped.
+    yielder: RandomYield,
+    /// `None` only during drop.
     future: Option<Pin<Box<dyn Future<Output = T>>>>,
 }
 
-/// The host is the current one for as long as this lives.
-struct Inside<'a>(&'a mut Option<Host>);
+/// A guard that makes a host the current one.
+struct CurrentHostGuard<'a>(&'a mut Option<Host>);
 
-impl Inside<'_> {
-    fn enter(host: &mut Option<Host>) -> Inside<'_> {
+impl CurrentHostGuard<'_> {
+    fn enter(host: &mut Option<Host>) -> CurrentHostGuard<'_> {
         HOST.with_borrow_mut(|current| mem::swap(current, host));
-        Inside(host)
+        CurrentHostGuard(host)
     }
 }
 
-impl Drop for Inside<'_> {
+impl Drop for CurrentHostGuard<'_> {
     fn drop(&mut self) {
         HOST.with_borrow_mut(|current| mem::swap(current, self.0));
     }
 }
 
-impl<T> Future for Gated<T> {
+impl<T> Future for HostTask<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
-        let Gated { host, current, turn, future: Some(future) } = &mut *self else {
+        let HostTask { host, current, yielder, future: Some(future) } = &mut *self else {
             unreachable!("polled while dropped")
         };
         let (fabric, id) = (host.fabric(), host.id());
-        if fabric.gate(id).blocks(context) || turn.waits(|| fabric.order(id), context) {
+        if fabric.gate(id).blocks(context) || yielder.should_yield(|| fabric.sample_task_order(id), context) {
             return Poll::Pending;
         }
-        let _inside = Inside::enter(current);
-        let _polling = fabric.recorder().polling(id);
-        if echo::is_on() {
-            echo::mark(fabric.name(id), fabric.recorder().now_ns());
+        let _inside = CurrentHostGuard::enter(current);
+        let _polling = fabric.recorder().enter_poll(id);
+        if output_tags::is_enabled() {
+            output_tags::write_tag(fabric.name(id), fabric.recorder().now_ns());
         }
-        // A place of its own: a `Poll` that is handed on is copied whole, and a pending task may have a large result.
+        // Store the output separately, because returning a `Poll` copies it in full even when pending, and outputs can
+        // be large.
         let mut result = None;
         let mut step = || {
             if let Poll::Ready(output) = future.as_mut().poll(context) {
@@ -160,16 +161,16 @@ impl<T> Future for Gated<T> {
         };
         if !fabric.is_node(id) {
             step();
-        } else if let Err(panics::Caught(said)) = panics::catch(step) {
-            fabric.panicked(id, said);
+        } else if let Err(panics::CaughtPanic(message)) = panics::catch(step) {
+            fabric.report_panic(id, message);
         }
         result.map_or(Poll::Pending, Poll::Ready)
     }
 }
 
-impl<T> Drop for Gated<T> {
+impl<T> Drop for HostTask<T> {
     fn drop(&mut self) {
-        let _inside = Inside::enter(&mut self.current);
+        let _inside = CurrentHostGuard::enter(&mut self.current);
         self.future = None;
     }
 }

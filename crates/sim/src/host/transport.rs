@@ -1,18 +1,18 @@
-//! Multiplexed calls between hosts.
+//! Multiplexed RPCs between hosts.
 //!
-//! A call is a request frame and a reply frame, matched by number, over one connection per direction of calling. Once
-//! it is sent, a frame belongs to its link and not to the caller's future: delayed or duplicated, it reaches the peer's
-//! handler after the caller's deadline and after later frames. That is what reordering means. The caller sees a lost
-//! frame only as a missed deadline; a late reply is discarded.
+//! A call consists of a request frame and a reply frame, matched by number. Each caller has one connection per peer.
+//! Once sent, a frame is owned by its link and not by the caller's future, so a delayed or duplicated frame may reach
+//! the handler after the deadline and after later frames. The caller observes a lost frame only as a timeout, and late
+//! replies are discarded.
 
-pub use super::call::{CallError, Handler, Incoming};
+pub use super::rpc::{CallError, IncomingRequest, RpcHandler};
 
-use super::carrier::{Body, Letter, Sent};
-use super::fabric::{Fabric, Sending};
-use super::link::Flow;
-use super::outside::{Call, Outside};
+use super::external_io::{ExternalIo, RpcCall};
+use super::fabric::{Fabric, OutgoingMessage};
+use super::link::ConnectionId;
+use super::network::{MessageBody, MessageMeta, SentMessage};
 use super::{Host, lock, task};
-use schism_trace::{DropReason, HostId, MessageKind, What};
+use schism_trace::{DropReason, EventKind, HostId, MessageKind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
@@ -21,42 +21,42 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// How long a connection attempt may take beyond one round trip.
+/// The time that a connection attempt may take in addition to one round trip.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
-/// The first pause after a failed connection attempt; doubles up to [`BACKOFF_MAX`].
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-const BACKOFF_MAX: Duration = Duration::from_millis(400);
-/// Calls in a row that time out, with nothing received meanwhile, before a connection counts as dead.
-const STRIKES: u32 = 2;
+/// The backoff after a failed connection attempt, which doubles up to [`MAX_BACKOFF`].
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_millis(400);
+/// The number of consecutive timeouts, with nothing received in between, after which a connection is closed.
+const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
 
-/// Where the requests that arrive at a process go.
-type Requests = mpsc::UnboundedSender<Arrived>;
+/// The sender for a process's queue of incoming requests.
+type RequestSender = mpsc::UnboundedSender<QueuedRequest>;
 
-/// A request that a process is to handle.
-enum Arrived {
-    /// From another host.
-    Frame(Letter, Arc<Request>),
-    /// From a program on the same machine, with the way to answer it.
-    Here(MessageKind, Vec<u8>, oneshot::Sender<Vec<u8>>),
+/// A request that is waiting to be handled.
+enum QueuedRequest {
+    /// A request from another host.
+    Frame(MessageMeta, Arc<Request>),
+    /// A request from the same host, with a channel for the reply.
+    Local(MessageKind, Vec<u8>, oneshot::Sender<Vec<u8>>),
 }
 
-/// The calls of one process.
+/// The RPC client and server state of one process.
 pub struct Transport {
     id: HostId,
     fabric: Arc<Fabric>,
     peers: Mutex<BTreeMap<HostId, Arc<Peer>>>,
     next_call: AtomicU64,
-    /// Where requests go, once this process serves.
-    requests: Mutex<Option<Requests>>,
+    /// The request queue, once the process has started serving.
+    requests: Mutex<Option<RequestSender>>,
 }
 
 /// A request frame.
 #[derive(Serialize, Deserialize)]
 struct Request {
-    connection: Flow,
-    /// Matches the reply; unique per caller process.
+    connection: ConnectionId,
+    /// The call number, which matches the reply and is unique within the calling process.
     call: u64,
-    place: Option<u64>,
+    attempt_number: Option<u64>,
     #[serde(with = "serde_bytes")]
     payload: Vec<u8>,
 }
@@ -84,57 +84,69 @@ impl Frame<&Request, &Reply> {
     }
 }
 
-/// Decodes the result of [`Body::encode`] for a request or a reply.
-pub(super) fn decode(bytes: &[u8]) -> Option<Arc<dyn Body>> {
+/// Decodes the result of [`MessageBody::encode`] for a request or a reply.
+pub(super) fn decode(bytes: &[u8]) -> Option<Arc<dyn MessageBody>> {
     Some(match postcard::from_bytes::<Frame<Request, Reply>>(bytes).ok()? {
         Frame::Request(request) => Arc::new(request),
         Frame::Reply(reply) => Arc::new(reply),
     })
 }
 
-/// The end of a connection, as its caller learns it.
-struct Farewell {
-    connection: Flow,
+/// A frame that notifies the caller that a connection was closed.
+struct CloseFrame {
+    connection: ConnectionId,
 }
 
 impl Transport {
-    /// The calls of a process on `id`.
+    /// Creates the transport for a process on host `id`.
     pub(crate) fn new(id: HostId, fabric: Arc<Fabric>) -> Transport {
         Transport { id, fabric, peers: Mutex::default(), next_call: AtomicU64::new(1), requests: Mutex::default() }
     }
 
-    /// Calls `to` and waits for its reply for at most `deadline`. `place` names the request (and its
-    /// reply) to the chaos layer on client links: operation << 32 | attempt.
+    /// Sends a request to `to` and waits up to `deadline` for the reply.
+    ///
+    /// On client links, `attempt_number` identifies the request and its reply to message faults. See
+    /// [`AttemptId`](schism_trace::AttemptId).
     ///
     /// # Errors
-    /// See [`CallError`]: only `NotSent` is definite.
+    /// Returns a [`CallError`] if no reply arrives. Only `NotSent` guarantees that the request was not handled.
+    ///
+    /// # Panics
+    /// Panics if `to` is the calling host.
     pub async fn call(
         &self,
         to: HostId,
         kind: MessageKind,
         payload: Vec<u8>,
         deadline: Duration,
-        place: Option<u64>,
+        attempt_number: Option<u64>,
     ) -> Result<Vec<u8>, CallError> {
-        assert_ne!(to, self.id, "a host does not call itself");
-        if let Some(Outside { wire, .. }) = self.fabric.outside() {
-            return wire.call(Call { from: self.id, to, kind, payload, deadline }).await;
+        assert_ne!(to, self.id, "a host cannot call itself");
+        if let Some(ExternalIo { transport: real_transport, .. }) = self.fabric.external_io() {
+            return real_transport.call(RpcCall { from: self.id, to, kind, payload, deadline }).await;
         }
         let peer = self.peer(to);
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         lock(&peer.state).waiting.insert(call, reply);
-        // openraft drops the future of a call at a deadline of its own.
-        let _forget = Forget { peer: &peer, call };
+        // The future may be dropped early, for example by openraft's own timeout.
+        let _forget = PendingCallGuard { peer: &peer, call };
         let sent_ns = self.fabric.recorder().now_ns();
-        let cause = task::cause();
-        let sent = self.fabric.send(Sending { from: self.id, to, class: kind, cause, payload: &payload, place });
-        peer.request(sent, |connection| Request { connection, call, place, payload });
-        match tokio::time::timeout(deadline, answer).await {
+        let cause = task::current_cause();
+        let sent = self.fabric.send(OutgoingMessage {
+            from: self.id,
+            to,
+            class: kind,
+            cause,
+            payload: &payload,
+            attempt_number,
+        });
+        peer.request(sent, |connection| Request { connection, call, attempt_number, payload });
+        match tokio::time::timeout(deadline, response).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(CallError::Broken),
             Err(_) => {
-                peer.timed_out(sent_ns);
+                peer.on_timeout(sent_ns);
                 Err(CallError::Deadline)
             }
         }
@@ -146,13 +158,13 @@ impl Transport {
         peers.entry(to).or_insert_with(new).clone()
     }
 
-    /// Serves requests on this host until the process dies.
+    /// Serves requests until the process crashes.
     ///
     /// # Errors
-    /// When something serves there already.
-    pub(crate) async fn serve(self: &Arc<Self>, handler: Handler) -> io::Result<()> {
-        if let Some(Outside { wire, .. }) = self.fabric.outside() {
-            return wire.serve(self.id, handler).await;
+    /// Returns `AddrInUse` if the process is already serving.
+    pub(crate) async fn serve(self: &Arc<Self>, handler: RpcHandler) -> io::Result<()> {
+        if let Some(ExternalIo { transport: real_transport, .. }) = self.fabric.external_io() {
+            return real_transport.serve(self.id, handler).await;
         }
         let (requests, mut queue) = mpsc::unbounded_channel();
         if lock(&self.requests).replace(requests).is_some() {
@@ -160,101 +172,102 @@ impl Transport {
         }
         self.fabric.connections().serve(self.id);
         while let Some(arrived) = queue.recv().await {
-            let (letter, request) = match arrived {
-                Arrived::Frame(letter, request) => (letter, request),
-                Arrived::Here(kind, payload, caller) => {
-                    let answer = handler(Incoming { from: self.id, kind, payload });
-                    // Who asked may have stopped waiting.
-                    let answering = async move { answer.await.map(|payload| drop(caller.send(payload))) };
-                    task::spawn(task::current(), answering);
+            let (meta, request) = match arrived {
+                QueuedRequest::Frame(meta, request) => (meta, request),
+                QueuedRequest::Local(kind, payload, caller) => {
+                    let response = handler(IncomingRequest { from: self.id, kind, payload });
+                    // The caller may have stopped waiting.
+                    let respond = async move { response.await.map(|payload| drop(caller.send(payload))) };
+                    task::spawn(task::current_host(), respond);
                     continue;
                 }
             };
-            let Request { connection, call, place, payload } = Arc::try_unwrap(request)
+            let Request { connection, call, attempt_number, payload } = Arc::try_unwrap(request)
                 .unwrap_or_else(|shared| Request { payload: shared.payload.clone(), ..*shared });
-            let answer = handler(Incoming { from: letter.from, kind: letter.class, payload });
+            let response = handler(IncomingRequest { from: meta.from, kind: meta.class, payload });
             let transport = self.clone();
-            task::spawn(task::current(), async move {
-                if let Some(payload) = task::handling(letter.message, answer).await {
-                    transport.reply(&letter, connection, place, Reply { call, payload });
+            task::spawn(task::current_host(), async move {
+                if let Some(payload) = task::with_cause(meta.message, response).await {
+                    transport.reply(&meta, connection, attempt_number, Reply { call, payload });
                 }
             });
         }
         Ok(())
     }
 
-    /// Asks whoever serves on this very host, as a program on the same machine does: no link is in between. `None` if nobody
-    /// serves, or gives no answer.
-    pub async fn ask_here(&self, kind: MessageKind, payload: Vec<u8>) -> Option<Vec<u8>> {
-        let (caller, answer) = oneshot::channel();
-        lock(&self.requests).as_ref()?.send(Arrived::Here(kind, payload, caller)).ok()?;
-        answer.await.ok()
+    /// Calls the handler on this host directly, without using a link. Returns `None` if no handler is serving or it
+    /// does not reply.
+    pub async fn call_local(&self, kind: MessageKind, payload: Vec<u8>) -> Option<Vec<u8>> {
+        let (caller, response) = oneshot::channel();
+        lock(&self.requests).as_ref()?.send(QueuedRequest::Local(kind, payload, caller)).ok()?;
+        response.await.ok()
     }
 
-    fn reply(&self, request: &Letter, connection: Flow, place: Option<u64>, reply: Reply) {
+    fn reply(&self, request: &MessageMeta, connection: ConnectionId, attempt_number: Option<u64>, reply: Reply) {
         let (from, to, class) = (self.id, request.from, request.class.reply());
-        let sending = Sending { from, to, class, cause: Some(request.message), payload: &reply.payload, place };
-        let sent = self.fabric.send(sending);
-        self.fabric.carry(sent, self.fabric.frame_policy(connection), Arc::new(reply));
+        let outgoing =
+            OutgoingMessage { from, to, class, cause: Some(request.message), payload: &reply.payload, attempt_number };
+        let sent = self.fabric.send(outgoing);
+        self.fabric.transmit(sent, self.fabric.frame_policy(connection), Arc::new(reply));
     }
 }
 
-impl Body for Request {
+impl MessageBody for Request {
     fn encode(&self) -> Option<Vec<u8>> {
         Frame::Request(self).encode()
     }
 
-    fn arrive(self: Arc<Self>, at: &Host, letter: &Letter) {
+    fn on_delivery(self: Arc<Self>, at: &Host, meta: &MessageMeta) {
         let (recorder, transport) = (at.fabric().recorder(), at.transport());
         match &*lock(&transport.requests) {
             Some(requests) => {
-                recorder.record(letter.to, letter.delivered());
+                recorder.record(meta.to, meta.deliver_event());
                 // A process that no longer serves leaves requests unanswered.
-                let _ = requests.send(Arrived::Frame(*letter, self));
+                let _ = requests.send(QueuedRequest::Frame(*meta, self));
             }
-            None => recorder.record(letter.from, letter.dropped(DropReason::Connection)),
+            None => recorder.record(meta.from, meta.drop_event(DropReason::Connection)),
         }
     }
 }
 
-impl Body for Reply {
+impl MessageBody for Reply {
     fn encode(&self) -> Option<Vec<u8>> {
         Frame::Reply(self).encode()
     }
 
-    fn arrive(self: Arc<Self>, at: &Host, letter: &Letter) {
-        let &Letter { from, to, message, class } = letter;
+    fn on_delivery(self: Arc<Self>, at: &Host, meta: &MessageMeta) {
+        let &MessageMeta { from, to, message, class } = meta;
         let recorder = at.fabric().recorder();
-        match at.transport().peer(from).received(self.call, recorder.now_ns()) {
+        match at.transport().peer(from).on_reply(self.call, recorder.now_ns()) {
             Some(reply) => {
-                recorder.record(to, letter.delivered());
+                recorder.record(to, meta.deliver_event());
                 let payload = Arc::try_unwrap(self).map_or_else(|shared| shared.payload.clone(), |reply| reply.payload);
                 drop(reply.send(Ok(payload)));
             }
-            None => recorder.record(to, What::Discard { from, message, class }),
+            None => recorder.record(to, EventKind::Discard { from, message, class }),
         }
     }
 }
 
-impl Body for Farewell {
-    fn arrive(self: Arc<Self>, at: &Host, letter: &Letter) {
-        at.transport().peer(letter.from).closed(self.connection);
+impl MessageBody for CloseFrame {
+    fn on_delivery(self: Arc<Self>, at: &Host, meta: &MessageMeta) {
+        at.transport().peer(meta.from).close(self.connection);
     }
 }
 
-/// Removes a call's entry however its future ends.
-struct Forget<'a> {
+/// A guard that removes a pending call when its future completes or is dropped.
+struct PendingCallGuard<'a> {
     peer: &'a Peer,
     call: u64,
 }
 
-impl Drop for Forget<'_> {
+impl Drop for PendingCallGuard<'_> {
     fn drop(&mut self) {
         lock(&self.peer.state).waiting.remove(&self.call);
     }
 }
 
-/// Another host, as the callers of a process see it: one connection, opened when there is something to send.
+/// The client-side state for one remote host: a single, lazily opened connection.
 struct Peer {
     id: HostId,
     to: HostId,
@@ -264,41 +277,41 @@ struct Peer {
 
 #[derive(Default)]
 struct PeerState {
-    /// Calls that wait for a reply.
+    /// The calls that are waiting for a reply.
     waiting: BTreeMap<u64, oneshot::Sender<Result<Vec<u8>, CallError>>>,
     connection: Connection,
-    /// The pause after the last failed attempt, and until when it lasts.
+    /// The backoff after the last failed attempt, and the time at which it ends.
     backoff: Duration,
-    refuses_until_ns: u64,
+    backoff_until_ns: u64,
     last_received_ns: u64,
-    strikes: u32,
+    consecutive_timeouts: u32,
 }
 
 #[derive(Default, Clone, PartialEq, Eq)]
 enum Connection {
     #[default]
     None,
-    /// Being opened, with the calls whose requests wait for it.
-    Opening(Flow, Vec<u64>),
-    Open(Flow),
+    /// The connection is being opened, and the listed calls are waiting for it.
+    Opening(ConnectionId, Vec<u64>),
+    Open(ConnectionId),
 }
 
 impl Peer {
-    /// Sends a request on the connection, which is opened if there is none.
-    fn request(self: &Arc<Peer>, sent: Sent, request: impl FnOnce(Flow) -> Request) {
+    /// Sends a request, opening a connection if there is none.
+    fn request(self: &Arc<Peer>, sent: SentMessage, request: impl FnOnce(ConnectionId) -> Request) {
         let mut state = lock(&self.state);
         let connection = match &state.connection {
-            Connection::Open(flow) | Connection::Opening(flow, _) => *flow,
-            Connection::None => self.fabric.connections().next(),
+            Connection::Open(connection_id) | Connection::Opening(connection_id, _) => *connection_id,
+            Connection::None => self.fabric.connections().next_id(),
         };
         let request = request(connection);
-        let (call, is_lost) = (request.call, sent.fate.lost);
-        // A frame that chaos loses needs no connection: its sender cannot notice the loss.
-        let may_connect = !is_lost && self.fabric.recorder().now_ns() >= state.refuses_until_ns;
+        let (call, is_lost) = (request.call, sent.decision.lost);
+        // A randomly lost frame needs no connection, because the sender cannot observe the loss.
+        let may_connect = !is_lost && self.fabric.recorder().now_ns() >= state.backoff_until_ns;
         if state.connection == Connection::None && may_connect {
             state.connection = Connection::Opening(connection, Vec::new());
-            self.fabric.carrier().opening(self.id, self.to, connection);
-            task::spawn(task::current(), self.clone().connect(connection));
+            self.fabric.network().start_opening(self.id, self.to, connection);
+            task::spawn(task::current_host(), self.clone().connect(connection));
         }
         let refused = match &mut state.connection {
             Connection::Opening(_, calls) if !is_lost => {
@@ -309,26 +322,26 @@ impl Peer {
             _ => None,
         };
         drop(state);
-        self.fabric.carry(sent, self.fabric.frame_policy(connection), Arc::new(request));
+        self.fabric.transmit(sent, self.fabric.frame_policy(connection), Arc::new(request));
         refused.map(|reply| reply.send(Err(CallError::NotSent)));
     }
 
-    async fn connect(self: Arc<Peer>, flow: Flow) {
-        let timeout = CONNECT_TIMEOUT + self.fabric.round_trip(self.id, self.to);
-        let farewell = Arc::new(Farewell { connection: flow });
-        let connected = self.fabric.connect((self.id, self.to), flow, timeout, farewell).await;
+    async fn connect(self: Arc<Peer>, connection_id: ConnectionId) {
+        let timeout = CONNECT_TIMEOUT + self.fabric.round_trip_latency(self.id, self.to);
+        let close_frame = Arc::new(CloseFrame { connection: connection_id });
+        let connected = self.fabric.connect((self.id, self.to), connection_id, timeout, close_frame).await;
         let now_ns = self.fabric.recorder().now_ns();
         let refused = {
             let mut state = lock(&self.state);
             match connected {
                 Ok(()) => {
-                    (state.connection, state.backoff) = (Connection::Open(flow), Duration::ZERO);
-                    (state.last_received_ns, state.strikes) = (now_ns, 0);
+                    (state.connection, state.backoff) = (Connection::Open(connection_id), Duration::ZERO);
+                    (state.last_received_ns, state.consecutive_timeouts) = (now_ns, 0);
                     return;
                 }
                 Err(_) => {
-                    state.backoff = (state.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
-                    state.refuses_until_ns = now_ns + state.backoff.as_nanos() as u64;
+                    state.backoff = (state.backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
+                    state.backoff_until_ns = now_ns + state.backoff.as_nanos() as u64;
                     match std::mem::take(&mut state.connection) {
                         Connection::Opening(_, calls) => {
                             calls.iter().filter_map(|call| state.waiting.remove(call)).collect()
@@ -338,55 +351,57 @@ impl Peer {
                 }
             }
         };
-        self.fabric.carrier().abandon(self.id, self.to, flow);
+        self.fabric.network().abandon(self.id, self.to, connection_id);
         refused.into_iter().for_each(|reply| drop(reply.send(Err(CallError::NotSent))));
     }
 
-    /// A call timed out. If nothing was received since it was sent, the connection is suspect: a cut leaves a
-    /// connection silent and never closes it, so the caller has to detect it.
-    fn timed_out(&self, sent_ns: u64) {
-        let given_up = {
+    /// Handles a timeout. A partition silences a connection without closing it, so repeated timeouts with nothing
+    /// received close the connection.
+    fn on_timeout(&self, sent_ns: u64) {
+        let dead_connection = {
             let mut state = lock(&self.state);
             if state.last_received_ns >= sent_ns {
                 return;
             }
-            state.strikes += 1;
+            state.consecutive_timeouts += 1;
             match state.connection {
-                Connection::Open(flow) if state.strikes >= STRIKES => flow,
+                Connection::Open(connection_id) if state.consecutive_timeouts >= MAX_CONSECUTIVE_TIMEOUTS => {
+                    connection_id
+                }
                 _ => return,
             }
         };
-        self.closed(given_up);
+        self.close(dead_connection);
     }
 
-    /// The channel of the caller that waits for the reply to this call, which has arrived.
-    fn received(&self, call: u64, now_ns: u64) -> Option<oneshot::Sender<Result<Vec<u8>, CallError>>> {
+    /// Records the arrival of a reply, and returns the channel of the waiting caller, if any.
+    fn on_reply(&self, call: u64, now_ns: u64) -> Option<oneshot::Sender<Result<Vec<u8>, CallError>>> {
         let mut state = lock(&self.state);
-        (state.last_received_ns, state.strikes) = (now_ns, 0);
+        (state.last_received_ns, state.consecutive_timeouts) = (now_ns, 0);
         state.waiting.remove(&call)
     }
 
-    /// A connection is gone: every call that waits for a reply on it ends.
-    fn closed(&self, flow: Flow) {
+    /// Closes the connection and fails all calls that are waiting on it.
+    fn close(&self, connection_id: ConnectionId) {
         let broken = {
             let mut state = lock(&self.state);
-            if state.connection != Connection::Open(flow) {
+            if state.connection != Connection::Open(connection_id) {
                 return;
             }
-            (state.connection, state.strikes) = (Connection::None, 0);
+            (state.connection, state.consecutive_timeouts) = (Connection::None, 0);
             std::mem::take(&mut state.waiting)
         };
-        self.fabric.hang_up(self.id, self.to, flow);
+        self.fabric.disconnect(self.id, self.to, connection_id);
         broken.into_values().for_each(|reply| drop(reply.send(Err(CallError::Broken))));
     }
 }
 
 impl Host {
-    /// Serves requests until the process dies; see `Transport::serve`.
+    /// Serves RPCs with `handler` until the process crashes.
     ///
     /// # Errors
-    /// When something serves on this host already.
-    pub async fn serve(&self, handler: Handler) -> io::Result<()> {
+    /// Returns `AddrInUse` if the process is already serving.
+    pub async fn serve(&self, handler: RpcHandler) -> io::Result<()> {
         self.transport().serve(handler).await
     }
 }

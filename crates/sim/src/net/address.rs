@@ -1,17 +1,17 @@
-//! Names and addresses of hosts.
+//! Host name resolution.
 
-use crate::host::address::{address, host_at};
+use crate::host::address::{host_address, host_at_address};
 use crate::host::{Host, task};
 use schism_trace::HostId;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 
-/// What names a host and a port, as in `tokio::net`: an address, `"n2:80"`, `("n2", 80)`.
+/// A value that resolves to a host and port, as in `tokio::net`: a socket address, `"n2:80"` or `("n2", 80)`.
 pub trait ToSocketAddrs {
-    /// The address.
+    /// Resolves the value to a socket address.
     ///
     /// # Errors
-    /// `InvalidInput` if this is no host and port, `NotFound` if no host is called so.
+    /// Returns `InvalidInput` if the value is not a host and port, and `NotFound` if the host name is unknown.
     fn to_socket_addr(&self) -> io::Result<SocketAddr>;
 }
 
@@ -54,10 +54,9 @@ impl ToSocketAddrs for (&str, u16) {
         if name == "localhost" {
             return Ok((Ipv4Addr::LOCALHOST, port).into());
         }
-        let host = task::current().fabric().host(name);
-        let host =
-            host.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no host is called `{name}`")))?;
-        Ok((address(host), port).into())
+        let host = task::current_host().fabric().host(name);
+        let host = host.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{name}`")))?;
+        Ok((host_address(host), port).into())
     }
 }
 
@@ -73,7 +72,7 @@ impl ToSocketAddrs for str {
             return Ok(address);
         }
         let parts = self.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
-        let no_port = || io::Error::new(io::ErrorKind::InvalidInput, format!("`{self}` is not `HOST:PORT`"));
+        let no_port = || io::Error::new(io::ErrorKind::InvalidInput, format!("expected `HOST:PORT`, found `{self}`"));
         parts.ok_or_else(no_port)?.to_socket_addr()
     }
 }
@@ -84,24 +83,24 @@ impl ToSocketAddrs for String {
     }
 }
 
-/// The addresses of a host: one.
+/// Resolves a host name. The iterator yields exactly one address.
 ///
 /// # Errors
-/// See [`ToSocketAddrs`].
+/// Returns the same errors as [`ToSocketAddrs::to_socket_addr`].
 pub async fn lookup_host(host: impl ToSocketAddrs) -> io::Result<impl Iterator<Item = SocketAddr>> {
     host.to_socket_addr().map(std::iter::once)
 }
 
-/// Which host `from` reaches at an address: itself at 127.0.0.1 and 0.0.0.0.
-pub(super) fn host_of(from: &Host, at: IpAddr) -> io::Result<HostId> {
+/// Returns the host that `from` reaches at an IP address. 127.0.0.1 and 0.0.0.0 refer to `from` itself.
+pub(super) fn resolve_ip(from: &Host, at: IpAddr) -> io::Result<HostId> {
     if at.is_loopback() || at.is_unspecified() {
         return Ok(from.id());
     }
     let known = match at {
-        IpAddr::V4(at) => Some(host_at(at)).filter(|host| address(*host) == at),
+        IpAddr::V4(at) => Some(host_at_address(at)).filter(|host| host_address(*host) == at),
         IpAddr::V6(_) => None,
     };
-    let exists = |host: &HostId| *host != HostId::WORLD && from.fabric().has(*host);
+    let exists = |host: &HostId| *host != HostId::WORLD && from.fabric().has_host(*host);
     known
         .filter(exists)
         .ok_or_else(|| io::Error::new(io::ErrorKind::HostUnreachable, format!("no host has the address {at}")))

@@ -1,4 +1,4 @@
-//! `axum::serve(TcpListener::bind("0.0.0.0:80").await?, app)`.
+//! Support for `axum::serve(TcpListener::bind("0.0.0.0:80").await?, app)`.
 
 use super::{TcpListener, TcpStream};
 use std::io;
@@ -9,7 +9,7 @@ impl axum::serve::Listener for TcpListener {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (TcpStream, SocketAddr) {
-        TcpListener::accept(self).await.expect("accepting does not fail here")
+        TcpListener::accept(self).await.expect("a simulated accept should not fail")
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -1,4 +1,4 @@
-//! Sockets with the interface of `tokio::net`, for services that are tested as they are: import these in place of tokio's.
+//! Drop-in replacements for the sockets of `tokio::net`, for testing a service without other changes.
 //!
 //! ```ignore
 //! #[cfg(not(feature = "simulation"))]
@@ -7,12 +7,12 @@
 //! use schism::net::{TcpListener, TcpStream};
 //! ```
 //!
-//! They belong to the host whose code makes them, in a node and in a client alike. Hosts have their names from the scenario
-//! (`n1:80`), and addresses; a node binds to `0.0.0.0`. What the network does to them is told in [`crate::host::stream`] and
-//! [`crate::host::datagram`]. Not there: `readable`, `try_read` and their like, and options that only a kernel knows.
+//! A socket belongs to the host whose code creates it, whether a node or a client. Hosts have IP addresses and take
+//! their names from the scenario (`n1:80`); a node binds to `0.0.0.0`. See [`crate::host::stream`] and
+//! [`crate::host::datagram`] for the effects of network faults. Readiness methods such as `readable` and `try_read`,
+//! and kernel socket options, are not supported.
 //!
-//! * `address`: names and addresses of hosts. `tcp`, `udp`: the sockets.
-//! * `axum` (feature `axum`): `axum::serve` over a [`TcpListener`].
+//! With the `axum` feature, a [`TcpListener`] can be passed to `axum::serve`.
 
 mod address;
 #[cfg(feature = "axum")]

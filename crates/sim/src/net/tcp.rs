@@ -1,8 +1,8 @@
-//! TCP: a listener, a connection, and its halves.
+//! Simulated TCP listeners and streams.
 
-use super::address::{ToSocketAddrs, host_of};
-use crate::host::address::address;
-use crate::host::stream::{Listener, Stream};
+use super::address::{ToSocketAddrs, resolve_ip};
+use crate::host::address::host_address;
+use crate::host::stream::{Stream, StreamListener};
 use crate::host::{lock, task};
 use schism_trace::HostId;
 use std::io;
@@ -12,147 +12,152 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The first port that is given to a socket which asks for any free one.
-const EPHEMERAL: u16 = 32_768;
+/// The first ephemeral port.
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// As `tokio::net::TcpListener`.
+/// A simulated `tokio::net::TcpListener`.
 pub struct TcpListener {
-    listener: Listener,
-    at: SocketAddr,
+    listener: StreamListener,
+    local_addr: SocketAddr,
 }
 
 impl TcpListener {
-    /// Listens at a port of this host; port 0: at a free one. At 127.0.0.1 only this host reaches it.
+    /// Binds a listener to a port of the current host. Port 0 selects a free port. A listener on 127.0.0.1 is reachable
+    /// only from this host.
     ///
     /// # Errors
-    /// `AddrInUse` when something listens there already, `AddrNotAvailable` at the address of another host.
-    pub async fn bind(at: impl ToSocketAddrs) -> io::Result<TcpListener> {
-        let (host, mut at) = (task::current(), at.to_socket_addr()?);
-        if host_of(&host, at.ip())? != host.id() {
-            let why = format!("{at} is not an address of {}", host.name());
-            return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, why));
+    /// Returns `AddrInUse` if the port is taken, and `AddrNotAvailable` if the address belongs to another host.
+    pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<TcpListener> {
+        let (host, mut addr) = (task::current_host(), addr.to_socket_addr()?);
+        if resolve_ip(&host, addr.ip())? != host.id() {
+            let message = format!("{addr} is not an address of {}", host.name());
+            return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, message));
         }
-        let ports = if at.port() == 0 { EPHEMERAL..=u16::MAX } else { at.port()..=at.port() };
+        let ports = if addr.port() == 0 { FIRST_EPHEMERAL_PORT..=u16::MAX } else { addr.port()..=addr.port() };
         let mut listener = Err(io::ErrorKind::AddrInUse.into());
         for port in ports {
-            listener = host.listen_at(port, at.ip().is_loopback());
+            listener = host.listen_at(port, addr.ip().is_loopback());
             if listener.is_ok() {
-                at.set_port(port);
+                addr.set_port(port);
                 break;
             }
         }
-        Ok(TcpListener { listener: listener?, at })
+        Ok(TcpListener { listener: listener?, local_addr: addr })
     }
 
-    /// The next connection, and who made it.
+    /// Accepts the next connection and returns it with the peer's address.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         let stream = self.listener.accept().await;
         let (local, peer) = (stream.local(), stream.peer());
-        let stream = TcpStream::new(stream, (address(local), self.at.port()).into(), peer, None);
+        let stream = TcpStream::new(stream, (host_address(local), self.local_addr.port()).into(), peer, None);
         let peer = stream.ends.peer;
         Ok((stream, peer))
     }
 
-    /// Where it listens.
+    /// Returns the address that the listener is bound to.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.at)
+        Ok(self.local_addr)
     }
 }
 
-/// As `tokio::net::TcpStream`.
+/// A simulated `tokio::net::TcpStream`.
 pub struct TcpStream {
-    ends: Arc<Ends>,
+    ends: Arc<Connection>,
 }
 
-/// A connection, which its halves share.
-struct Ends {
+/// The connection state that the halves of a stream share.
+struct Connection {
     stream: Mutex<Stream>,
     local: SocketAddr,
     peer: SocketAddr,
 }
 
 impl TcpStream {
-    /// The caller's end has a port that no other connection of the run has, as far as there are enough.
-    fn new(stream: Stream, own: SocketAddr, peer: HostId, port: Option<u16>) -> TcpStream {
-        let callers = EPHEMERAL + (stream.flow().0 % u64::from(u16::MAX - EPHEMERAL)) as u16;
+    /// The connecting side gets an ephemeral port derived from the connection ID, which is unique in the run until the
+    /// ports wrap around.
+    fn new(stream: Stream, owned: SocketAddr, peer: HostId, port: Option<u16>) -> TcpStream {
+        let ephemeral_port =
+            FIRST_EPHEMERAL_PORT + (stream.connection_id().0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16;
         let (local, peer) = match port {
-            Some(port) => ((own.ip(), callers).into(), (address(peer), port).into()),
-            None => (own, (address(peer), callers).into()),
+            Some(port) => ((owned.ip(), ephemeral_port).into(), (host_address(peer), port).into()),
+            None => (owned, (host_address(peer), ephemeral_port).into()),
         };
-        TcpStream { ends: Arc::new(Ends { stream: Mutex::new(stream), local, peer }) }
+        TcpStream { ends: Arc::new(Connection { stream: Mutex::new(stream), local, peer }) }
     }
 
-    /// Connects to a port of a host. During a cut this hangs, as a real connection does: bound it with a time-out.
+    /// Opens a connection to a host. During a partition this blocks, as a real connection attempt does, so use a
+    /// timeout.
     ///
     /// # Errors
-    /// As [`connect`](crate::host::Host::connect), and those of [`ToSocketAddrs`].
+    /// Returns the errors of [`connect`](crate::host::Host::connect) and [`ToSocketAddrs`].
     pub async fn connect(to: impl ToSocketAddrs) -> io::Result<TcpStream> {
-        let (host, to) = (task::current(), to.to_socket_addr()?);
-        let peer = host_of(&host, to.ip())?;
+        let (host, to) = (task::current_host(), to.to_socket_addr()?);
+        let peer = resolve_ip(&host, to.ip())?;
         let stream = host.connect(host.fabric().name(peer), to.port()).await?;
-        Ok(TcpStream::new(stream, (address(host.id()), 0).into(), peer, Some(to.port())))
+        Ok(TcpStream::new(stream, (host_address(host.id()), 0).into(), peer, Some(to.port())))
     }
 
-    /// The address of this end.
+    /// Returns the local address of the connection.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(self.ends.local)
     }
 
-    /// The address of the other end.
+    /// Returns the remote address of the connection.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         Ok(self.ends.peer)
     }
 
-    /// Does nothing: every write is sent at once.
+    /// Does nothing, because every write is sent immediately.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub fn set_nodelay(&self, _: bool) -> io::Result<()> {
         Ok(())
     }
 
-    /// Two halves that borrow it.
+    /// Splits the stream into borrowed read and write halves.
     pub fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
         (ReadHalf(&self.ends), WriteHalf(&self.ends))
     }
 
-    /// Two halves, for two tasks. Dropping the second one ends what it writes.
+    /// Splits the stream into owned halves that can move to separate tasks. Dropping the write half shuts down the
+    /// write direction.
     pub fn into_split(self) -> (OwnedReadHalf, OwnedWriteHalf) {
         (OwnedReadHalf(self.ends.clone()), OwnedWriteHalf(self.ends))
     }
 }
 
-/// Reads a [`TcpStream`] that is borrowed.
-pub struct ReadHalf<'a>(&'a Ends);
+/// The borrowed read half of a [`TcpStream`].
+pub struct ReadHalf<'a>(&'a Connection);
 
-/// Writes to a [`TcpStream`] that is borrowed.
-pub struct WriteHalf<'a>(&'a Ends);
+/// The borrowed write half of a [`TcpStream`].
+pub struct WriteHalf<'a>(&'a Connection);
 
-/// Reads a connection.
-pub struct OwnedReadHalf(Arc<Ends>);
+/// The owned read half of a [`TcpStream`].
+pub struct OwnedReadHalf(Arc<Connection>);
 
-/// Writes to a connection, and ends that direction when it is dropped.
-pub struct OwnedWriteHalf(Arc<Ends>);
+/// The owned write half of a [`TcpStream`]. Dropping it shuts down the write direction.
+pub struct OwnedWriteHalf(Arc<Connection>);
 
 impl Drop for OwnedWriteHalf {
     fn drop(&mut self) {
-        lock(&self.0.stream).shut();
+        lock(&self.0.stream).shutdown_write();
     }
 }
 
-/// Reads and writes go to the connection that the halves share.
+/// Implements the I/O traits by forwarding to the shared connection.
 macro_rules! forward {
     (read $($half:ty),*) => {$(
         impl AsyncRead for $half {
@@ -182,7 +187,7 @@ macro_rules! forward {
     )*};
     (ends $($half:ty: $field:tt),*) => {$(
         impl $half {
-            fn ends(&self) -> &Ends {
+            fn ends(&self) -> &Connection {
                 &self.$field
             }
         }

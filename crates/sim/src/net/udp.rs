@@ -1,75 +1,75 @@
-//! UDP.
+//! Simulated UDP sockets.
 
-use super::address::{ToSocketAddrs, host_of};
-use crate::host::address::address;
-use crate::host::datagram::Socket;
+use super::address::{ToSocketAddrs, resolve_ip};
+use crate::host::address::host_address;
+use crate::host::datagram::DatagramSocket;
 use crate::host::{Host, lock, task};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-/// As `tokio::net::UdpSocket`.
+/// A simulated `tokio::net::UdpSocket`.
 pub struct UdpSocket {
     host: Host,
-    socket: Socket,
+    socket: DatagramSocket,
     peer: Mutex<Option<SocketAddr>>,
 }
 
 impl UdpSocket {
-    /// Binds a socket to a port of this host; port 0: to a free one.
+    /// Binds a socket to a port of the current host. Port 0 selects a free port.
     ///
     /// # Errors
-    /// `AddrInUse` when the port is taken.
-    pub async fn bind(at: impl ToSocketAddrs) -> io::Result<UdpSocket> {
-        let (host, at) = (task::current(), at.to_socket_addr()?);
-        let socket = host.datagrams(Some(at.port()).filter(|port| *port != 0))?;
+    /// Returns `AddrInUse` if the port is taken.
+    pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<UdpSocket> {
+        let (host, addr) = (task::current_host(), addr.to_socket_addr()?);
+        let socket = host.bind_datagram_socket(Some(addr.port()).filter(|port| *port != 0))?;
         Ok(UdpSocket { host, socket, peer: Mutex::default() })
     }
 
-    /// Where it is bound.
+    /// Returns the address that the socket is bound to.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok((address(self.host.id()), self.socket.port()).into())
+        Ok((host_address(self.host.id()), self.socket.port()).into())
     }
 
-    /// Has [`UdpSocket::send`] send to this address, and [`UdpSocket::recv`] receive from there only.
+    /// Sets the peer address for [`UdpSocket::send`], and limits [`UdpSocket::recv`] to datagrams from that address.
     ///
     /// # Errors
-    /// See [`ToSocketAddrs`].
+    /// Returns an error if the address cannot be resolved.
     pub async fn connect(&self, to: impl ToSocketAddrs) -> io::Result<()> {
         *lock(&self.peer) = Some(to.to_socket_addr()?);
         Ok(())
     }
 
-    /// Sends a datagram. That it does not arrive is no error.
+    /// Sends a datagram to `to`. Success does not imply delivery.
     ///
     /// # Errors
-    /// `HostUnreachable` if no host has this address.
+    /// Returns `HostUnreachable` if no host has this address.
     pub async fn send_to(&self, bytes: &[u8], to: impl ToSocketAddrs) -> io::Result<usize> {
         let to = to.to_socket_addr()?;
-        self.socket.send(bytes, (host_of(&self.host, to.ip())?, to.port()));
+        self.socket.send(bytes, (resolve_ip(&self.host, to.ip())?, to.port()));
         Ok(bytes.len())
     }
 
-    /// Sends a datagram to where the socket is connected.
+    /// Sends a datagram to the connected peer.
     ///
     /// # Errors
-    /// `NotConnected` before [`UdpSocket::connect`].
+    /// Returns `NotConnected` if [`UdpSocket::connect`] has not been called.
     pub async fn send(&self, bytes: &[u8]) -> io::Result<usize> {
         let to = *lock(&self.peer);
         self.send_to(bytes, to.ok_or(io::ErrorKind::NotConnected)?).await
     }
 
-    /// The next datagram and its sender. What the buffer has no room for is gone.
+    /// Receives a datagram and returns its length and sender. Bytes that do not fit in `buffer` are discarded.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         loop {
             let datagram = self.socket.receive().await;
-            let from: SocketAddr = (address(datagram.from.0), datagram.from.1).into();
+            let from: SocketAddr = (host_address(datagram.from.0), datagram.from.1).into();
             if lock(&self.peer).is_none_or(|peer| peer == from) {
                 let length = datagram.bytes.len().min(buffer.len());
                 buffer[..length].copy_from_slice(&datagram.bytes[..length]);
@@ -78,10 +78,10 @@ impl UdpSocket {
         }
     }
 
-    /// The next datagram from where the socket is connected.
+    /// Receives a datagram from the connected peer.
     ///
     /// # Errors
-    /// None; tokio's has some.
+    /// Never fails. The `Result` matches tokio's signature.
     pub async fn recv(&self, buffer: &mut [u8]) -> io::Result<usize> {
         Ok(self.recv_from(buffer).await?.0)
     }

@@ -1,14 +1,14 @@
-//! The `fast` simulator. All hosts share a runtime, and so its clock, which jumps from one event to the next: an idle minute costs
-//! nothing. turmoil supplies only that seeded runtime; [`crate::host::link`] delivers the messages.
+//! The `fast` simulator. All hosts share one runtime, whose clock jumps from event to event, so idle time costs
+//! nothing. turmoil provides only that seeded runtime; [`crate::host::link`] delivers the messages.
 //!
-//! Each host has a seat with a `LocalSet`, with which all tasks of its process die. That holds for tasks that were started with
-//! `Host::spawn`; one of `tokio::spawn` would outlive its node. At each instant the world acts first (faults, and whatever else comes
-//! from outside), and then the hosts that have something to do, in an order that the seed draws.
+//! Each host has a `LocalSet`, which a crash drops along with all tasks started by `Host::spawn`. A task started by
+//! `tokio::spawn` would outlive its node. At each instant, faults and external input are applied first, and then the
+//! ready hosts are polled in an order determined by the seed.
 
-use super::course::Course;
+use super::controller::Controller;
+use super::spec::SimulationSpec;
 use super::workload::Workload;
-use super::world::World;
-use super::{Machines, SimulationError, begin, tasks};
+use super::{ProcessControl, SimulationError, new_local_set, start_process};
 use crate::host::{Host, lock, task};
 use rand::seq::SliceRandom;
 use schism_trace::HostId;
@@ -24,150 +24,154 @@ use std::time::Duration;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep_until};
 
-/// All hosts but the world.
-pub(crate) struct Seats<W> {
-    seats: Vec<Seat>,
+/// The executor for all hosts except `HostId::WORLD`.
+pub(crate) struct SharedRuntimeExecutor<W> {
+    slots: Vec<HostSlot>,
     workload: Rc<W>,
 }
 
-struct Seat {
+struct HostSlot {
     host: Host,
-    /// The tasks of its process; `None`: it is dead.
+    /// The tasks of the host's process, or `None` while it is down.
     tasks: Option<LocalSet>,
-    bell: Arc<Bell>,
+    waker: Arc<HostWaker>,
 }
 
-/// Rung when a host has something to do.
-struct Bell {
-    is_rung: AtomicBool,
-    /// Wakes the task in which all hosts run.
-    all: Arc<Mutex<Option<Waker>>>,
+/// A waker that marks a host as ready.
+struct HostWaker {
+    is_ready: AtomicBool,
+    /// The waker of the task that polls all hosts.
+    executor_waker: Arc<Mutex<Option<Waker>>>,
 }
 
-impl Wake for Bell {
+impl Wake for HostWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        if !self.is_rung.swap(true, Ordering::Relaxed)
-            && let Some(waker) = lock(&self.all).take()
+        if !self.is_ready.swap(true, Ordering::Relaxed)
+            && let Some(waker) = lock(&self.executor_waker).take()
         {
             waker.wake();
         }
     }
 }
 
-impl<W: Workload> Seats<W> {
-    fn seat(&mut self, id: HostId) -> &mut Seat {
-        &mut self.seats[id.index() - 1]
+impl<W: Workload> SharedRuntimeExecutor<W> {
+    fn slot(&mut self, id: HostId) -> &mut HostSlot {
+        &mut self.slots[id.index() - 1]
     }
 
-    /// Lets the hosts that have something to do go on, each once. Returns whether there were any.
-    fn go_on(&mut self, order: &mut Stream) -> bool {
-        // Most are not: a look costs less than a swap.
-        let rung = |Seat { bell, .. }: &Seat| {
-            bell.is_rung.load(Ordering::Relaxed) && bell.is_rung.swap(false, Ordering::Relaxed)
+    /// Polls each ready host once. Returns `true` if any was ready.
+    fn poll_ready_hosts(&mut self, order: &mut Stream) -> bool {
+        // Most hosts are idle, so load the flag before paying for an atomic swap.
+        let take_ready = |HostSlot { waker: host_waker, .. }: &HostSlot| {
+            host_waker.is_ready.load(Ordering::Relaxed) && host_waker.is_ready.swap(false, Ordering::Relaxed)
         };
-        let mut busy: Vec<usize> = (0..self.seats.len()).filter(|at| rung(&self.seats[*at])).collect();
-        if busy.len() > 1 {
-            busy.shuffle(order);
+        let mut ready: Vec<usize> = (0..self.slots.len()).filter(|at| take_ready(&self.slots[*at])).collect();
+        if ready.len() > 1 {
+            ready.shuffle(order);
         }
-        for at in &busy {
-            let Seat { tasks: Some(tasks), bell, .. } = &mut self.seats[*at] else { continue };
-            let waker = Waker::from(bell.clone());
-            // A process without tasks has ended, and its host is up nevertheless.
+        for at in &ready {
+            let HostSlot { tasks: Some(tasks), waker: host_waker, .. } = &mut self.slots[*at] else { continue };
+            let waker = Waker::from(host_waker.clone());
+            // The host stays up even if all of its tasks have finished.
             let _ = Pin::new(tasks).poll(&mut Context::from_waker(&waker));
         }
-        !busy.is_empty()
+        !ready.is_empty()
     }
 }
 
-impl<W: Workload> Machines for Seats<W> {
-    fn kill(&mut self, id: HostId) {
-        let Seat { host, tasks, .. } = self.seat(id);
-        task::inside(host, || drop(tasks.take()));
+impl<W: Workload> ProcessControl for SharedRuntimeExecutor<W> {
+    fn crash(&mut self, id: HostId) {
+        let HostSlot { host, tasks, .. } = self.slot(id);
+        task::with_current_host(host, || drop(tasks.take()));
     }
 
     fn start(&mut self, id: HostId) {
         let workload = self.workload.clone();
-        let seat = self.seat(id);
-        let (tasks, host) = (tasks(), seat.host.clone());
+        let slot = self.slot(id);
+        let (tasks, host) = (new_local_set(), slot.host.clone());
         {
             let _tasks = tasks.enter();
-            begin(&host, &*workload);
+            start_process(&host, &*workload);
         }
-        seat.tasks = Some(tasks);
-        seat.bell.is_rung.store(true, Ordering::Relaxed);
+        slot.tasks = Some(tasks);
+        slot.waker.is_ready.store(true, Ordering::Relaxed);
     }
 }
 
-/// The simulator goes on for this long before it is asked whether the run is still wanted.
-const SPAN: Duration = Duration::from_millis(100);
+/// The simulated time between checks for cancellation.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs these hosts until the course of the run is over.
+/// Runs the hosts until the controller ends the run.
 pub(crate) fn run<W: Workload + 'static>(
-    world: &World,
+    world: &SimulationSpec,
     hosts: Vec<Host>,
     workload: &Rc<W>,
-    course: Course<W>,
-    goes_on: &dyn Fn() -> Result<(), SimulationError>,
-) -> Result<Course<W>, SimulationError> {
+    controller: Controller<W>,
+    check_continue: &dyn Fn() -> Result<(), SimulationError>,
+) -> Result<Controller<W>, SimulationError> {
     let mut sim = turmoil::Builder::new()
         .simulation_duration(Duration::from_secs(1 << 32))
-        .tick_duration(SPAN)
+        .tick_duration(CANCEL_CHECK_INTERVAL)
         .rng_seed(world.seed)
         .build();
-    let course = Rc::new(RefCell::new(course));
-    let (held, seed) = (course.clone(), world.seed);
+    let controller = Rc::new(RefCell::new(controller));
+    let (shared, seed) = (controller.clone(), world.seed);
     sim.host("world", move || {
-        // It has no seat.
-        let run = hold(hosts[1..].to_vec(), workload.clone(), held.clone(), seed);
+        // Skip `HostId::WORLD`, which has no process.
+        let run = event_loop(hosts[1..].to_vec(), workload.clone(), shared.clone(), seed);
         async {
             run.await;
             Ok(())
         }
     });
-    while course.borrow().ended == Duration::MAX {
-        goes_on()?;
+    while controller.borrow().ended == Duration::MAX {
+        check_continue()?;
         sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
     }
     drop(sim);
-    Ok(Rc::into_inner(course).expect("its hosts are gone").into_inner())
+    Ok(Rc::into_inner(controller).expect("the simulation should have dropped its references").into_inner())
 }
 
-/// Holds the seats, until the course of the run is over: then nothing happens any more.
-async fn hold<W: Workload>(hosts: Vec<Host>, workload: Rc<W>, course: Rc<RefCell<Course<W>>>, seed: u64) {
-    let all: Arc<Mutex<Option<Waker>>> = Arc::default();
-    let seat =
-        |host| Seat { host, tasks: None, bell: Arc::new(Bell { is_rung: AtomicBool::new(false), all: all.clone() }) };
-    let mut seats = Seats { seats: hosts.into_iter().map(seat).collect(), workload };
-    (1..=seats.seats.len() as u16).for_each(|id| seats.start(HostId(id)));
-    let (began, mut order) = (Instant::now(), rng::stream(seed, "hosts"));
+/// Main event loop. Applies due faults, polls ready hosts in seeded order, then sleeps until the next event. Returns
+/// when the run ends.
+async fn event_loop<W: Workload>(hosts: Vec<Host>, workload: Rc<W>, controller: Rc<RefCell<Controller<W>>>, seed: u64) {
+    let executor_waker: Arc<Mutex<Option<Waker>>> = Arc::default();
+    let slot = |host| HostSlot {
+        host,
+        tasks: None,
+        waker: Arc::new(HostWaker { is_ready: AtomicBool::new(false), executor_waker: executor_waker.clone() }),
+    };
+    let mut executor = SharedRuntimeExecutor { slots: hosts.into_iter().map(slot).collect(), workload };
+    (1..=executor.slots.len() as u16).for_each(|id| executor.start(HostId(id)));
+    let (start, mut order) = (Instant::now(), rng::stream(seed, "hosts"));
     let mut next = Duration::ZERO;
-    let mut alarm = pin!(sleep_until(began));
+    let mut timer = pin!(sleep_until(start));
     poll_fn(|context| {
-        let now = began.elapsed();
-        let mut course = course.borrow_mut();
+        let now = start.elapsed();
+        let mut controller = controller.borrow_mut();
         let mut is_due = now >= next;
         loop {
-            if is_due && course.begin_instant(&mut seats, now) {
+            if is_due && controller.begin_instant(&mut executor, now) {
                 return Poll::Ready(());
             }
-            while seats.go_on(&mut order) {}
-            // A process that panicked or lost its power dies at once.
-            is_due = course.fabric.processes().have_news();
+            while executor.poll_ready_hosts(&mut order) {}
+            // A process that panicked or lost power crashes within the same instant.
+            is_due = controller.fabric.processes().take_has_updates();
             if !is_due {
                 break;
             }
         }
-        next = course.next(now);
-        *lock(&all) = Some(context.waker().clone());
-        if alarm.deadline() != began + next {
-            alarm.as_mut().reset(began + next);
+        next = controller.next_wakeup(now);
+        *lock(&executor_waker) = Some(context.waker().clone());
+        if timer.deadline() != start + next {
+            timer.as_mut().reset(start + next);
         }
-        // Later than now: an instant is over when nobody has anything to do.
-        let _ = alarm.as_mut().poll(context);
+        // The deadline is in the future, because the current instant ends only when all hosts are idle.
+        let _ = timer.as_mut().poll(context);
         Poll::Pending
     })
     .await;

@@ -1,200 +1,204 @@
-//! The simulated world: hosts with links, disks and clocks, the faults in it, and a log of what happened. It knows
-//! neither the systems that run in it nor what their clients request.
+//! The simulation: hosts with links, disks and clocks, the faults that affect them, and a trace of events. It is
+//! independent of the systems under test and of their clients' requests.
 //!
-//! * [`world`]: the parts of a world, as plain data.
-//! * [`workload`]: what runs on its hosts.
-//! * `course`: what happens beside what hosts do, and the end.
-//! * `turmoil` and `fast`: the two [`Simulator`]s. `apart`: the executor for users' services, with a runtime for each host.
-//! * `watch`: waits for the moments of aimed faults.
-//! * `inject`: applies the changes of each edge of the fault schedule.
-//! * `pulse`: whether the hosts go on, for another thread.
+//! * [`spec`]: the configuration of a simulation, as plain data.
+//! * [`workload`]: the processes that run on the hosts.
+//! * `controller`: applies due faults and ends the run.
+//! * `turmoil` and `fast`: the two [`Simulator`]s. `per_host_runtime`: the executor for users' services.
+//! * `triggers`: fires event-triggered faults.
+//! * `inject`: applies each edge of the fault schedule.
+//! * `progress`: a step counter for detecting hangs from another thread.
 
-mod apart;
-mod course;
+mod controller;
 mod fast;
 mod inject;
-mod pulse;
+mod per_host_runtime;
+mod progress;
+pub mod spec;
+mod triggers;
 mod turmoil;
-mod watch;
 pub mod workload;
-pub mod world;
 
-pub use pulse::Pulse;
+pub use progress::StepCounter;
+pub use spec::{SimulationSpec, Simulator};
 pub use workload::Workload;
-pub use world::{Simulator, World};
 
-use crate::fault::chaos::MessageFault;
-use crate::fault::model::{Ineffective, Schedule};
+use crate::fault::message_chaos::MessageFault;
+use crate::fault::model::{IneffectiveFault, Schedule};
 use crate::host::fabric::{Fabric, FabricConfig};
-use crate::host::processes::Panic;
+use crate::host::processes::NodePanic;
 use crate::host::recorder::Recorder;
-use crate::host::{Host, machine};
-use course::Course;
-use schism_trace::{HostId, MOST_EVENTS, Trace, What};
+use crate::host::{Host, interpose};
+use controller::Controller;
+use schism_trace::{EventKind, HostId, MAX_EVENTS, Trace};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::LocalSet;
 
-/// What faults can do to the processes of hosts.
-trait Machines {
-    /// A process dies, with all of its tasks.
-    fn kill(&mut self, id: HostId);
+/// The operations that faults perform on the processes of hosts.
+trait ProcessControl {
+    /// Crashes a process and drops all of its tasks.
+    fn crash(&mut self, id: HostId);
 
-    /// A dead process starts again.
+    /// Starts or restarts a process.
     fn start(&mut self, id: HostId);
 
-    /// Stops a process; returns whether that is done. If not, its tasks have to stop by themselves.
+    /// Pauses a process. Returns `false` if the executor cannot do so, in which case the tasks must pause themselves.
     fn pause(&mut self, _id: HostId) -> bool {
         false
     }
 
-    /// Lets a stopped process go on. Its clock has gone on meanwhile.
+    /// Resumes a paused process. Its clock has kept running.
     fn resume(&mut self, _id: HostId) {}
 
-    /// A process has waited this long in system calls: it goes on as late.
-    fn hold_up(&mut self, _id: HostId, _took: Duration) {}
+    /// Stalls a process for the time that it spent in slow system calls.
+    fn stall(&mut self, _id: HostId, _duration: Duration) {}
 }
 
 /// The results of a simulation.
-pub struct Evidence {
-    /// The simulator that ran it; `None` for a user's service, which has an executor of its own, and for real processes.
+pub struct SimOutput {
+    /// The simulator that was used, or `None` for a user's service, which has its own executor, and for real processes.
     pub simulator: Option<Simulator>,
     /// Every event, in order.
     pub trace: Trace,
-    /// The faults as they were carried out: aimed ones where they acted, if they did.
+    /// The faults as executed. Triggered faults appear at the time they fired, or not at all.
     pub schedule: Schedule,
-    /// The message faults of the chaos layer.
+    /// The individual message faults that were applied.
     pub message_faults: Vec<MessageFault>,
-    /// What faults were to do and could not: the run proves nothing about them.
-    pub ineffective: Vec<Ineffective>,
-    /// When faults made a disk fail or return something wrong, in nanoseconds, and whose.
+    /// The faults that could not take effect. The run is inconclusive with respect to them.
+    pub ineffective: Vec<IneffectiveFault>,
+    /// The time in nanoseconds and the host of each injected disk error or corrupt read.
     pub disk_failures: Vec<(u64, HostId)>,
     /// The panics of nodes.
-    pub panics: Vec<Panic>,
-    /// When the simulation ended.
+    pub panics: Vec<NodePanic>,
+    /// The time at which the simulation ended.
     pub ended_ns: u64,
-    /// The bytes that nodes have sent to nodes. Not a part of the digest: what they say is, by the hash of each message.
+    /// The number of bytes sent between nodes. Not part of the digest, which covers the hash of each message instead.
     pub bytes_between_nodes: u64,
 }
 
-/// A simulation that could not be carried out.
+/// An error that prevents a simulation from completing.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SimulationError {
-    /// The crate was built without `--cfg tokio_unstable`, and nothing stands in for libc.
+    /// The crate was built without `--cfg tokio_unstable`, and libc interposition is unavailable.
     #[error(
-        "built without `--cfg tokio_unstable`, and something else in this program stands in for libc's clock: no seed would \
-         replay. Put\n[build]\nrustflags = [\"--cfg\", \"tokio_unstable\"]\ninto .cargo/config.toml"
+        "seeds cannot be replayed: built without `--cfg tokio_unstable`, and another part of this program \
+         overrides libc's clock; add\n[build]\nrustflags = [\"--cfg\", \"tokio_unstable\"]\nto .cargo/config.toml"
     )]
     NotDeterministic,
     /// The schedule does not fit the topology.
     #[error(transparent)]
-    Schedule(#[from] crate::fault::fold::ScheduleError),
-    /// More events than a run may have.
+    Schedule(#[from] crate::fault::active_faults::ScheduleError),
+    /// The run exceeded the event limit.
     #[error(
-        "the run has more events than are kept ({}) after {after_s} of {of_s} simulated seconds: make it shorter or \
-         smaller, or its heartbeat longer",
-        MOST_EVENTS
+        "the run exceeded the limit of {} events after {after_s} of {of_s} simulated seconds; use a shorter run, \
+         a smaller cluster or a longer heartbeat interval",
+        MAX_EVENTS
     )]
-    TooLong {
-        /// Simulated seconds until then.
+    TooManyEvents {
+        /// The simulated seconds that had elapsed.
         after_s: u64,
-        /// Simulated seconds that were asked for.
+        /// The requested duration, in simulated seconds.
         of_s: u64,
     },
-    /// The caller does not want the run any more.
+    /// The caller cancelled the run.
     #[error("the run was stopped")]
     Stopped,
-    /// A host's software ended with an error.
+    /// A host returned an error.
     #[error("the simulation failed: {0}")]
     Host(String),
 }
 
-/// Runs a workload in a world, and returns the results of both.
+/// Runs a workload in a simulation and returns the results of both.
 ///
 /// # Errors
-/// See [`SimulationError`].
+/// Returns an error if the build is not deterministic, the schedule is invalid, the event limit is exceeded, or a host
+/// fails.
 ///
 /// # Panics
-/// If the code of clients panics, or a task that a node did not start with `Host::spawn`. Other panics of a node end
-/// its process, which starts again a second later.
+/// Panics if client code panics, or a node's task that was not started with `Host::spawn`. Any other panic in a node
+/// crashes its process, which restarts one second later.
 pub fn simulate<W: Workload + 'static>(
-    world: &World,
+    world: &SimulationSpec,
     workload: &Rc<W>,
-) -> Result<(Evidence, W::Record), SimulationError> {
+) -> Result<(SimOutput, W::Record), SimulationError> {
     simulate_while(world, workload, &|| true)
 }
 
-/// As [`simulate`], for as long as `is_wanted` returns true; it is asked again and again.
+/// Like [`simulate`], but polls `should_continue` throughout the run and stops when it returns `false`.
 ///
 /// # Errors
-/// As [`simulate`]; and [`SimulationError::Stopped`] if the run is not wanted any more.
+/// Returns the same errors as [`simulate`], or [`SimulationError::Stopped`] if the run was cancelled.
 ///
 /// # Panics
-/// As [`simulate`].
+/// Panics under the same conditions as [`simulate`].
 pub fn simulate_while<W: Workload + 'static>(
-    world: &World,
+    world: &SimulationSpec,
     workload: &Rc<W>,
-    is_wanted: &dyn Fn() -> bool,
-) -> Result<(Evidence, W::Record), SimulationError> {
-    // The harness has begun one before it made the service.
-    let needs_machine = cfg!(not(tokio_unstable)) && !machine::is_simulated();
-    let _machine = needs_machine.then(|| machine::simulate(world.seed)).flatten();
-    if cfg!(not(tokio_unstable)) && !machine::is_simulated() {
+    should_continue: &dyn Fn() -> bool,
+) -> Result<(SimOutput, W::Record), SimulationError> {
+    // The harness enables interposition earlier, before it creates the service.
+    let needs_interposition = cfg!(not(tokio_unstable)) && !interpose::is_simulated();
+    let _interposition = needs_interposition.then(|| interpose::simulate(world.seed)).flatten();
+    if cfg!(not(tokio_unstable)) && !interpose::is_simulated() {
         return Err(SimulationError::NotDeterministic);
     }
     let names = world.topology.names.clone();
-    let recorder = Recorder::new(names.clone(), world.topology.nodes).expecting(workload.operations());
+    let recorder =
+        Recorder::new(names.clone(), world.topology.nodes).with_expected_operations(workload.expected_operations());
     let config = FabricConfig {
         seed: world.seed,
         latency_ns: world.latency_ns.clone(),
-        active: world.active()?,
+        active: world.initial_fault_state()?,
         message_faults: world.message_faults.clone(),
     };
-    let simulator = (!workload.is_apart()).then_some(world.simulator);
+    let simulator = (!workload.needs_runtime_per_host()).then_some(world.simulator);
     let fabric = Fabric::new(recorder, names, config).with_external_network(simulator == Some(Simulator::Turmoil));
     let fabric = Arc::new(fabric);
-    let hosts: Vec<Host> = (0..world.topology.hosts() as u16).map(|id| Host::new(HostId(id), fabric.clone())).collect();
-    let pulse = Pulse::here();
-    let goes_on = || {
-        if !is_wanted() {
+    let hosts: Vec<Host> =
+        (0..world.topology.host_count() as u16).map(|id| Host::new(HostId(id), fabric.clone())).collect();
+    let progress = StepCounter::current();
+    let check_continue = || {
+        if !should_continue() {
             return Err(SimulationError::Stopped);
         }
-        if fabric.recorder().events() > MOST_EVENTS {
+        if fabric.recorder().event_count() > MAX_EVENTS {
             let after_s = fabric.recorder().now_ns() / 1_000_000_000;
-            return Err(SimulationError::TooLong { after_s, of_s: world.duration_ms / 1000 });
+            return Err(SimulationError::TooManyEvents { after_s, of_s: world.duration_ms / 1000 });
         }
-        pulse.begin_step();
+        progress.begin_step();
         Ok(())
     };
-    let course = Course::new(world, fabric.clone(), hosts.clone(), workload.clone());
-    let ran = match simulator {
-        Some(Simulator::Turmoil) => turmoil::run(world, &hosts, workload, course, &goes_on),
-        Some(Simulator::Fast) => fast::run(world, hosts, workload, course, &goes_on),
-        None => apart::run(world, &hosts, workload, course, &goes_on),
+    let controller = Controller::new(world, fabric.clone(), hosts.clone(), workload.clone());
+    let result = match simulator {
+        Some(Simulator::Turmoil) => turmoil::run(world, &hosts, workload, controller, &check_continue),
+        Some(Simulator::Fast) => fast::run(world, hosts, workload, controller, &check_continue),
+        None => per_host_runtime::run(world, &hosts, workload, controller, &check_continue),
     };
-    let ended = ran.map(|course| finish(course, workload, simulator));
-    pulse.end();
-    ended
+    let output = result.map(|controller| finish(controller, workload, simulator));
+    progress.end();
+    output
 }
 
-/// Starts the process of a host, in the current runtime and set of tasks.
-fn begin<W: Workload>(host: &Host, workload: &W) {
+/// Starts a host's process in the current runtime and `LocalSet`.
+fn start_process<W: Workload>(host: &Host, workload: &W) {
     host.boot();
     if !host.fabric().is_node(host.id()) {
         host.spawn(workload.client_host(host.clone()));
         return;
     }
-    let (inside, process) = (host.clone(), workload.node(host.clone()));
+    let (task_host, process) = (host.clone(), workload.node(host.clone()));
     host.spawn(async move {
-        inside.record(What::Start);
+        task_host.record(EventKind::Start);
         process.await;
     });
 }
 
-/// A set of tasks. The panic of a client's task is one of the run; nodes catch their own.
-fn tasks() -> LocalSet {
+/// Creates a `LocalSet` in which an unhandled panic ends the run. Nodes catch their own panics, so this applies to
+/// clients.
+fn new_local_set() -> LocalSet {
     #[cfg_attr(not(tokio_unstable), expect(unused_mut))]
     let mut tasks = LocalSet::new();
     #[cfg(tokio_unstable)]
@@ -202,25 +206,29 @@ fn tasks() -> LocalSet {
     tasks
 }
 
-/// A message that was sent longer ago than this, and has not arrived at the end, counts as lost.
-const GRACE: Duration = Duration::from_secs(5);
+/// A message that is still undelivered at the end of the run counts as lost if it is older than this.
+const DELIVERY_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-fn finish<W: Workload>(course: Course<W>, workload: &Rc<W>, simulator: Option<Simulator>) -> (Evidence, W::Record) {
-    let Course { fabric, injector, ended, .. } = course;
-    fabric.settle(GRACE);
+fn finish<W: Workload>(
+    controller: Controller<W>,
+    workload: &Rc<W>,
+    simulator: Option<Simulator>,
+) -> (SimOutput, W::Record) {
+    let Controller { fabric, injector, ended, .. } = controller;
+    fabric.drop_undelivered(DELIVERY_GRACE_PERIOD);
     let record = workload.finish(fabric.recorder());
     let (mut trace, message_faults) = (fabric.recorder().take_trace(), fabric.take_message_faults());
-    let schedule = injector.acted(&mut trace);
-    let evidence = Evidence {
+    let schedule = injector.executed_schedule(&mut trace);
+    let output = SimOutput {
         simulator,
         trace,
         schedule,
         message_faults,
-        ineffective: fabric.ineffective(),
+        ineffective: fabric.ineffective_faults(),
         disk_failures: fabric.take_disk_failures(),
         panics: injector.into_panics(),
         ended_ns: ended.as_nanos() as u64,
         bytes_between_nodes: fabric.bytes_between_nodes(),
     };
-    (evidence, record)
+    (output, record)
 }

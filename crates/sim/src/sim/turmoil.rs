@@ -1,18 +1,20 @@
 //! Runs a workload on turmoil, the default simulator.
 //!
-//! Each node and each client host is a turmoil host with one UDP socket. Every request and reply is a datagram on turmoil's
-//! network. Latency, partitions, crashes and restarts are turmoil's.
+//! Each node and each client host is a turmoil host with one UDP socket. Every request and response is a datagram on
+//! turmoil's network. turmoil implements latency, partitions, crashes and restarts.
 //!
-//! Loss, duplication, extra delay and holds are applied before the send, by [`crate::host::link`], so that each can be recorded
-//! and shrunk. turmoil 0.7's own mechanisms do not fit: `fail_rate` drops bursts rather than single messages, `release` also
+//! Loss, duplication, extra delay and holds are applied before the send, by [`crate::host::link`], so that each can be
+//! recorded
+//! and shrunk. turmoil 0.7's own mechanisms do not fit: `fail_rate` drops bursts rather than single messages, `release`
+//! also
 //! repairs partitions, and its TCP does not retransmit.
 //!
-//! Faults are applied between ticks, so a fault begins up to one tick after its scheduled time.
+//! Faults are applied between ticks, so a fault starts up to one tick after its scheduled time.
 
-use super::course::Course;
+use super::controller::Controller;
+use super::spec::SimulationSpec;
 use super::workload::Workload;
-use super::world::World;
-use super::{Machines, SimulationError, begin};
+use super::{ProcessControl, SimulationError, start_process};
 use crate::host::{Host, task};
 use schism_trace::HostId;
 use std::cell::Cell;
@@ -27,34 +29,35 @@ use turmoil::net::UdpSocket;
 
 /// The UDP port of every host.
 const PORT: u16 = 7000;
-/// Datagrams that a socket may queue. turmoil silently drops the excess; a socket is drained in every tick.
+/// The maximum number of datagrams that a socket may queue. turmoil silently drops the excess; sockets are drained in
+/// every tick.
 const SOCKET_CAPACITY: usize = 1 << 24;
 
-/// Runs these hosts tick by tick until the course of the run is over.
+/// Runs the hosts tick by tick until the controller ends the run.
 pub(crate) fn run<W: Workload>(
-    world: &World,
+    world: &SimulationSpec,
     hosts: &[Host],
     workload: &Rc<W>,
-    mut course: Course<W>,
-    goes_on: &dyn Fn() -> Result<(), SimulationError>,
-) -> Result<Course<W>, SimulationError> {
-    let mut cluster = Cluster::new(world, hosts, &**workload);
+    mut controller: Controller<W>,
+    check_continue: &dyn Fn() -> Result<(), SimulationError>,
+) -> Result<Controller<W>, SimulationError> {
+    let mut cluster = TurmoilCluster::new(world, hosts, &**workload);
     loop {
         let now = cluster.sim.elapsed();
-        if course.begin_instant(&mut cluster, now) {
-            return Ok(course);
+        if controller.begin_instant(&mut cluster, now) {
+            return Ok(controller);
         }
-        goes_on()?;
+        check_continue()?;
         cluster.update_partitions();
         cluster.sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
-        course.fabric.end_tick(cluster.sim.elapsed());
+        controller.fabric.end_tick(cluster.sim.elapsed());
     }
 }
 
 /// The hosts of a run, as a turmoil simulation.
-struct Cluster<'a> {
+struct TurmoilCluster<'a> {
     sim: Sim<'a>,
-    /// By host id. Entry 0, the world, is not a turmoil host.
+    /// The hosts, indexed by ID. Entry 0, `HostId::WORLD`, is not a turmoil host.
     hosts: &'a [Host],
     network: Rc<Network>,
     /// For each pair of hosts `(a, b)`, whether turmoil drops messages from `a` to `b`, and from `b` to `a`.
@@ -63,15 +66,15 @@ struct Cluster<'a> {
 
 /// The state that the sockets of all hosts share.
 struct Network {
-    /// By host id.
+    /// The IP addresses, indexed by host ID.
     addresses: Vec<IpAddr>,
     tick: Duration,
-    /// The length of the longest datagram so far, in bytes: a shorter receive buffer would truncate it.
+    /// The length of the longest datagram so far, in bytes. A shorter receive buffer would truncate it.
     max_datagram: Cell<usize>,
 }
 
-impl<'a> Cluster<'a> {
-    fn new<W: Workload>(world: &World, hosts: &'a [Host], workload: &'a W) -> Cluster<'a> {
+impl<'a> TurmoilCluster<'a> {
+    fn new<W: Workload>(world: &SimulationSpec, hosts: &'a [Host], workload: &'a W) -> TurmoilCluster<'a> {
         let tick = tick(world);
         let mut sim = turmoil::Builder::new()
             .simulation_duration(Duration::MAX)
@@ -86,23 +89,23 @@ impl<'a> Cluster<'a> {
             let network = network.clone();
             // turmoil calls this again at each restart, in the host's new runtime.
             sim.host(host.name(), move || {
-                begin(host, workload);
+                start_process(host, workload);
                 network.clone().serve(host.clone())
             });
             for peer in &hosts[1..index] {
-                sim.set_link_latency(peer.name(), host.name(), host.fabric().one_way(peer.id(), host.id()));
+                sim.set_link_latency(peer.name(), host.name(), host.fabric().one_way_latency(peer.id(), host.id()));
                 partitions.insert((peer.id(), host.id()), (false, false));
             }
         }
-        Cluster { sim, hosts, network, partitions }
+        TurmoilCluster { sim, hosts, network, partitions }
     }
 
     /// Makes turmoil's links match the active faults. Faults overlap, so the end of one need not repair a link.
     fn update_partitions(&mut self) {
-        let Cluster { sim, hosts, network, partitions } = self;
+        let TurmoilCluster { sim, hosts, network, partitions } = self;
         hosts[0].fabric().with_active(|active| {
             for (&(a, b), current) in partitions {
-                let wanted = (active.link(a, b).cut, active.link(b, a).cut);
+                let wanted = (active.link(a, b).partitioned, active.link(b, a).partitioned);
                 if std::mem::replace(current, wanted) == wanted {
                     continue;
                 }
@@ -119,10 +122,10 @@ impl<'a> Cluster<'a> {
     }
 }
 
-impl Machines for Cluster<'_> {
-    fn kill(&mut self, id: HostId) {
+impl ProcessControl for TurmoilCluster<'_> {
+    fn crash(&mut self, id: HostId) {
         let host = &self.hosts[id.index()];
-        task::inside(host, || self.sim.crash(host.name()));
+        task::with_current_host(host, || self.sim.crash(host.name()));
     }
 
     fn start(&mut self, id: HostId) {
@@ -159,15 +162,19 @@ impl Network {
             socket.readable().await?;
             buffer.resize(self.max_datagram.get(), 0);
             let (length, source) = socket.try_recv_from(&mut buffer)?;
-            let from = self.addresses.iter().position(|address| *address == source.ip()).expect("a host sent it");
+            let from = self
+                .addresses
+                .iter()
+                .position(|address| *address == source.ip())
+                .expect("the source should be a known host");
             host.fabric().receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
         }
     }
 }
 
-/// The longest tick of at most `world.tick_ms` that divides every latency. turmoil delivers only at the start of a tick; with
-/// this tick a datagram always reaches its socket in the tick in which it is due.
-fn tick(world: &World) -> Duration {
+/// Returns the longest tick of at most `spec.tick_ms` that divides every latency. turmoil delivers only at the start of
+/// a tick, so this ensures that each datagram reaches its socket in the tick in which it is due.
+fn tick(world: &SimulationSpec) -> Duration {
     let divides_all = |ms: &u64| world.latency_ns.iter().all(|ns| ns.is_multiple_of(ms * 1_000_000));
     Duration::from_millis((1..=world.tick_ms).rev().find(divides_all).unwrap_or(1))
 }

@@ -1,59 +1,59 @@
-//! What runs on the hosts of a world.
+//! The processes that run on the simulated hosts.
 
 use crate::host::Host;
 use crate::host::fabric::Fabric;
 use crate::host::recorder::Recorder;
-use crate::host::task::Process;
+use crate::host::task::ProcessFuture;
 use std::time::Duration;
 
-/// The processes on the hosts of a world, when they are done, and what they recorded.
+/// The processes that run on the simulated hosts, with their completion condition and result.
 ///
-/// A closure from a host to its process is a workload too: it is done as soon as the world is quiet.
+/// A closure that maps a host to its process is also a workload. It is done as soon as the quiet period starts.
 pub trait Workload {
-    /// What it returns at the end.
+    /// The result of the workload.
     type Record;
 
-    /// The process of a node; called again at each restart.
-    fn node(&self, host: Host) -> Process;
+    /// Returns the process of a node. Called again on each restart.
+    fn node(&self, host: Host) -> ProcessFuture;
 
-    /// Whether each host has a runtime to itself, because its tasks may be started in any way.
-    fn is_apart(&self) -> bool {
+    /// Returns `true` if each host needs its own runtime, because its tasks may be spawned in any way.
+    fn needs_runtime_per_host(&self) -> bool {
         false
     }
 
-    /// The process of a client host, which no fault kills.
-    fn client_host(&self, _host: Host) -> Process {
+    /// Returns the process of a client host. Faults never crash it.
+    fn client_host(&self, _host: Host) -> ProcessFuture {
         Box::pin(std::future::pending())
     }
 
-    /// About how many operations clients will request: the more, the more may happen in one step.
-    fn operations(&self) -> usize {
+    /// Returns the approximate number of client operations, which scales the limit on events per step.
+    fn expected_operations(&self) -> usize {
         0
     }
 
-    /// What comes from outside comes now. Returns when this must be called again at the latest.
+    /// Applies external input at the start of an instant. Returns the latest time at which this must be called again.
     fn begin_instant(&self, _now: Duration, _fabric: &Fabric) -> Option<Duration> {
         None
     }
 
-    /// Whether the world may end. Called again and again in the quiet period, with the simulated time.
+    /// Returns `true` if the simulation may end. Polled with the simulated time during the quiet period.
     fn is_done(&self, _now_ns: u64) -> bool {
         true
     }
 
-    /// How long the quiet period may last if the workload is not done before.
-    fn patience(&self) -> Duration {
+    /// Returns the maximum length of the quiet period if the workload does not finish earlier.
+    fn drain_timeout(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Called once, at the end: records final states, and returns the workload's own record.
+    /// Records the final states and returns the workload's result. Called once, at the end of the run.
     fn finish(&self, recorder: &Recorder) -> Self::Record;
 }
 
-impl<F: Fn(Host) -> Process> Workload for F {
+impl<F: Fn(Host) -> ProcessFuture> Workload for F {
     type Record = ();
 
-    fn node(&self, host: Host) -> Process {
+    fn node(&self, host: Host) -> ProcessFuture {
         self(host)
     }
 

@@ -1,13 +1,13 @@
-//! All entropy of a run: named, seeded streams, and pure hashes for decisions that must not shift.
+//! Deterministic randomness: named, seeded streams and stateless hashes.
 //!
-//! A *stream* ([`stream`]) serves a consumer that draws in a fixed order (a generator, a node's
-//! election timer). A *hash* ([`hash`]) serves decisions that must be independent of each other:
-//! whether frame 17 of one link is lost may not depend on how many frames another link carried.
-//! Both are pinned algorithms (ChaCha8, XXH3-64), equal on every platform.
+//! Use a [`stream`] for a consumer that samples in a fixed order, such as a generator or an election timer. Use a
+//! [`hash`] for decisions that must be independent of each other: whether a message is lost on one link must not depend
+//! on the traffic on another. Both algorithms (ChaCha8 and XXH3-64) are fixed and give the same results on every
+//! platform.
 
 pub mod seeds;
 
-/// The crate whose traits [`Stream`] implements.
+/// The `rand` crate, whose traits [`Stream`] implements.
 pub use rand;
 
 use rand::SeedableRng;
@@ -17,12 +17,15 @@ use xxhash_rust::xxh3;
 /// A seeded stream of random numbers: ChaCha with 8 rounds, value-stable across platforms.
 pub type Stream = ChaCha8Rng;
 
-/// The stream called `name` of the run with this seed. Streams of different names are independent.
+/// Returns the random stream for `seed` and `name`. Streams with different names are independent.
 pub fn stream(seed: u64, name: &str) -> Stream {
     ChaCha8Rng::seed_from_u64(xxh3::xxh3_64_with_seed(name.as_bytes(), seed))
 }
 
-/// A pure hash of `parts` under `seed`, uniform over `u64`.
+/// Hashes `parts` with `seed`. The result is uniform over `u64`.
+///
+/// # Panics
+/// Panics if `parts` has more than eight elements.
 pub fn hash(seed: u64, parts: &[u64]) -> u64 {
     // Fixed-size buffer: no caller hashes more than eight words, and the hot path must not allocate.
     let mut bytes = [0u8; 64];
@@ -33,20 +36,21 @@ pub fn hash(seed: u64, parts: &[u64]) -> u64 {
     xxh3::xxh3_64_with_seed(&bytes[..parts.len() * 8], seed)
 }
 
-/// A pure hash of raw bytes (payloads, labels).
+/// Hashes raw bytes with `seed`.
 pub fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     xxh3::xxh3_64_with_seed(bytes, seed)
 }
 
-/// Whether a uniform 64-bit `draw` falls within a probability given in parts per million.
-pub fn happens(draw: u64, ppm: u32) -> bool {
-    // High 32 bits scaled to a million: integer arithmetic, so equal on 32- and 64-bit targets.
-    (((draw >> 32) * 1_000_000) >> 32) < u64::from(ppm)
+/// Performs a Bernoulli trial: returns `true` with probability `ppm` parts per million, given a uniform 64-bit
+/// `sample`.
+pub fn bernoulli(sample: u64, ppm: u32) -> bool {
+    // Scale the high 32 bits to one million. Integer arithmetic gives the same result on every target.
+    (((sample >> 32) * 1_000_000) >> 32) < u64::from(ppm)
 }
 
-/// A uniform `draw` scaled to `0..bound`, 0 when `bound` is 0.
-pub fn below(draw: u64, bound: u64) -> u64 {
-    ((u128::from(draw) * u128::from(bound)) >> 64) as u64
+/// Scales a uniform 64-bit `sample` to `0..bound`. Returns 0 if `bound` is 0.
+pub fn scale_below(sample: u64, bound: u64) -> u64 {
+    ((u128::from(sample) * u128::from(bound)) >> 64) as u64
 }
 
 #[cfg(test)]
@@ -56,22 +60,22 @@ mod tests {
 
     #[test]
     fn streams_and_hashes_are_pinned() {
-        // A change here breaks every recorded seed: it needs a new format version, not a new number.
+        // Changing these values invalidates every recorded seed and requires a new format version.
         assert_eq!(stream(7, "nemesis").next_u64(), 16_923_693_788_528_769_446);
         assert_eq!(hash(7, &[1, 2, 3]), 2_849_320_961_553_870_457);
     }
 
     #[test]
     fn chance_matches_its_probability() {
-        let hits = (0..100_000u64).filter(|n| happens(hash(1, &[*n]), 10_000)).count();
-        assert!((800..1200).contains(&hits), "1 % of 100,000 draws, got {hits}");
-        assert!((0..1000u64).all(|n| !happens(hash(1, &[n]), 0)));
-        assert!((0..1000u64).all(|n| happens(hash(1, &[n]), 1_000_000)));
+        let hits = (0..100_000u64).filter(|n| bernoulli(hash(1, &[*n]), 10_000)).count();
+        assert!((800..1200).contains(&hits), "expected about 1% of 100,000 samples, got {hits}");
+        assert!((0..1000u64).all(|n| !bernoulli(hash(1, &[n]), 0)));
+        assert!((0..1000u64).all(|n| bernoulli(hash(1, &[n]), 1_000_000)));
     }
 
     #[test]
     fn below_stays_in_range() {
-        assert_eq!(below(u64::MAX, 10), 9);
-        assert_eq!(below(123, 0), 0);
+        assert_eq!(scale_below(u64::MAX, 10), 9);
+        assert_eq!(scale_below(123, 0), 0);
     }
 }

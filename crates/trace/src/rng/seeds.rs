@@ -1,46 +1,48 @@
-//! Seeds and ranges of seeds as people write them: one grammar for flags, variables and tests.
+//! Parsing of seeds and seed ranges, shared by command-line options, environment variables and tests.
 //!
-//! * A seed: decimal (`17`, `1_000`), hexadecimal (`0x11`), or a 40-digit git SHA, whose first 16 digits are the seed,
-//!   so that a pipeline uses a new seed for every commit and can name it afterwards.
-//! * Seeds: a range as in Rust (`0..500` excludes 500, `0..=499` does not), a count from 0 (`500`), or a count from a
-//!   seed (`SHA+500`), as for a nightly sweep of a commit.
+//! * A seed is a decimal number (`17`, `1_000`), a hexadecimal number (`0x11`) or a 40-digit git SHA. The first 16
+//!   digits of a SHA form the seed, which gives a CI pipeline a new, reproducible seed for each commit.
+//! * A range is a Rust range (`0..500`, `0..=499`), a count starting at 0 (`500`), or a seed and a count (`SHA+500`).
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
-/// The variable that names one seed.
-pub const SEED: &str = "SCHISM_SEED";
-/// The variable that names a range or a count of seeds.
-pub const SEEDS: &str = "SCHISM_SEEDS";
+/// The environment variable that selects a single seed.
+pub const SEED_ENV_VAR: &str = "SCHISM_SEED";
+/// The environment variable that selects a range or count of seeds.
+pub const SEEDS_ENV_VAR: &str = "SCHISM_SEEDS";
 
-/// Text that is not a seed, or not a range of seeds.
+/// An error from parsing a seed or a seed range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SeedError {
-    /// Not a number, and not a SHA.
-    #[error("`{0}` is not a seed: give a decimal number below 2^64, 0x and up to 16 hex digits, or a 40-digit git SHA")]
-    Seed(String),
-    /// Neither a range nor a count.
+    /// The text is neither a number nor a SHA.
     #[error(
-        "`{0}` is not a range of seeds: give a range such as 0..500 (500 excluded), a count such as 500, or a seed and a count such as 17+500"
+        "`{0}` is not a seed: expected a decimal or 0x-prefixed hexadecimal number below 2^64, or a 40-digit git SHA"
+    )]
+    Seed(String),
+    /// The text is neither a range nor a count.
+    #[error(
+        "`{0}` is not a range of seeds: expected a half-open range (0..500), a count (500), or a seed and a \
+         count (17+500)"
     )]
     Range(String),
-    /// A range that holds no seed.
-    #[error("`{0}` holds no seed: the end of a range must be above its start")]
+    /// The range is empty.
+    #[error("seed range `{0}` is empty: the end must be greater than the start")]
     Empty(String),
 }
 
-/// Reads one seed.
+/// Parses a seed.
 ///
 /// # Errors
-/// [`SeedError::Seed`] when the text is none of the three forms.
+/// Returns [`SeedError::Seed`] if `text` is not a decimal number, a hexadecimal number or a git SHA.
 pub fn parse_seed(text: &str) -> Result<u64, SeedError> {
-    let wrong = || SeedError::Seed(text.to_string());
+    let invalid = || SeedError::Seed(text.to_string());
     let trimmed = text.trim();
-    // Length decides first: a SHA may happen to have decimal digits only, and no u64 has 40 digits.
+    // Check the length first: a SHA may consist of decimal digits only, but no `u64` has 40 digits.
     if trimmed.len() == 40 && trimmed.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return u64::from_str_radix(&trimmed[..16], 16).map_err(|_| wrong());
+        return u64::from_str_radix(&trimmed[..16], 16).map_err(|_| invalid());
     }
     let (digits, radix) = match trimmed.strip_prefix("0x").or_else(|| trimmed.strip_prefix("0X")) {
         Some(digits) => (digits, 16),
@@ -48,81 +50,89 @@ pub fn parse_seed(text: &str) -> Result<u64, SeedError> {
     };
     // `from_str_radix` would accept a sign, and an underscore may separate digits but not come first.
     if !digits.starts_with(|first: char| first.is_digit(radix)) {
-        return Err(wrong());
+        return Err(invalid());
     }
-    u64::from_str_radix(&digits.replace('_', ""), radix).map_err(|_| wrong())
+    u64::from_str_radix(&digits.replace('_', ""), radix).map_err(|_| invalid())
 }
 
 /// A non-empty half-open range of seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Seeds {
+pub struct SeedRange {
     start: u64,
     end: u64,
 }
 
-impl Seeds {
-    /// The seeds from `start` up to but excluding `end`; `None` if that is empty.
-    pub fn new(start: u64, end: u64) -> Option<Seeds> {
-        (start < end).then_some(Seeds { start, end })
+impl SeedRange {
+    /// Creates the range `start..end`. Returns `None` if it is empty.
+    pub fn new(start: u64, end: u64) -> Option<SeedRange> {
+        (start < end).then_some(SeedRange { start, end })
     }
 
-    /// The first `count` seeds, at least one.
-    pub fn first(count: u64) -> Seeds {
-        Seeds { start: 0, end: count.max(1) }
+    /// Creates the range of the first `count` seeds. A count of 0 is treated as 1.
+    pub fn first(count: u64) -> SeedRange {
+        SeedRange { start: 0, end: count.max(1) }
     }
 
-    /// How many seeds there are.
+    /// Returns the number of seeds.
     pub fn count(&self) -> u64 {
         self.end - self.start
     }
 
-    /// The seeds, ascending.
+    /// Iterates over the seeds in ascending order.
     pub fn iter(&self) -> Range<u64> {
         self.start..self.end
     }
 
-    /// The seeds a test should try: the one in `SCHISM_SEED`, else those in `SCHISM_SEEDS`, else the first
-    /// `default` ones.
+    /// Returns the seeds selected by `SCHISM_SEED` or, failing that, `SCHISM_SEEDS`. If neither is set, returns the
+    /// first `default` seeds.
     ///
     /// # Errors
-    /// When a variable is set to something that is not in the grammar: a typo must not narrow a test silently.
-    pub fn from_environment(default: u64) -> Result<Seeds, SeedError> {
-        Seeds::choose(std::env::var(SEED).ok().as_deref(), std::env::var(SEEDS).ok().as_deref(), default)
+    /// Returns an error if a variable cannot be parsed, so that a typo does not silently reduce coverage.
+    pub fn from_env(default: u64) -> Result<SeedRange, SeedError> {
+        SeedRange::choose(
+            std::env::var(SEED_ENV_VAR).ok().as_deref(),
+            std::env::var(SEEDS_ENV_VAR).ok().as_deref(),
+            default,
+        )
     }
 
-    fn choose(one: Option<&str>, many: Option<&str>, default: u64) -> Result<Seeds, SeedError> {
+    fn choose(one: Option<&str>, many: Option<&str>, default: u64) -> Result<SeedRange, SeedError> {
         if let Some(text) = one {
             let start = parse_seed(text)?;
-            // The largest seed has no half-open range of its own. It is not met by accident.
-            return Seeds::new(start, start.saturating_add(1)).ok_or_else(|| SeedError::Empty(text.to_string()));
+            // `u64::MAX` cannot be expressed as a half-open range, but is unlikely to occur by accident.
+            return SeedRange::new(start, start.saturating_add(1)).ok_or_else(|| SeedError::Empty(text.to_string()));
         }
-        many.map_or(Ok(Seeds::first(default)), str::parse)
+        many.map_or(Ok(SeedRange::first(default)), str::parse)
     }
 }
 
-/// One of several machines that share a range of seeds: the `index`-th of `of`, counted from 1.
+/// One of several equal parts of a seed range, used to split a sweep across machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Shard {
-    /// Which part, from 1 to `of`.
+    /// The shard number, from 1 to `of`.
     pub index: u64,
-    /// How many parts there are.
+    /// The total number of shards.
     pub of: u64,
 }
 
-/// Text that is not a shard.
+/// An error from parsing a shard.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a shard: give its number, from 1, and how many there are, such as 3/8")]
+#[error("`{0}` is not a shard: expected INDEX/COUNT with INDEX starting at 1, such as 3/8")]
 pub struct ShardError(String);
 
 impl Shard {
-    /// This shard's part of a range: the parts are disjoint, in the order of the seeds, and differ by at most one seed.
-    /// `None` if the range has fewer seeds than there are shards and nothing is left for this one.
-    pub fn part(self, seeds: Seeds) -> Option<Seeds> {
+    /// Returns the seeds that belong to this shard, or `None` if there are none because shards outnumber seeds.
+    ///
+    /// Shards are disjoint and ordered, and differ in size by at most one seed.
+    ///
+    /// # Panics
+    /// May panic if `index` is not between 1 and `of`.
+    pub fn select_seeds(self, seeds: SeedRange) -> Option<SeedRange> {
         let at = |index: u64| {
             let before = u128::from(seeds.count()) * u128::from(index) / u128::from(self.of);
-            seeds.start + u64::try_from(before).expect("a part is no larger than the whole")
+            seeds.start + u64::try_from(before).expect("a shard is no larger than the full range")
         };
-        Seeds::new(at(self.index - 1), at(self.index))
+        SeedRange::new(at(self.index - 1), at(self.index))
     }
 }
 
@@ -130,11 +140,11 @@ impl FromStr for Shard {
     type Err = ShardError;
 
     fn from_str(text: &str) -> Result<Shard, ShardError> {
-        let wrong = || ShardError(text.to_string());
-        let (index, of) = text.split_once('/').ok_or_else(wrong)?;
-        let number = |text: &str| text.trim().parse::<u64>().map_err(|_| wrong());
+        let invalid = || ShardError(text.to_string());
+        let (index, of) = text.split_once('/').ok_or_else(invalid)?;
+        let number = |text: &str| text.trim().parse::<u64>().map_err(|_| invalid());
         let (index, of) = (number(index)?, number(of)?);
-        if index == 0 || index > of { Err(wrong()) } else { Ok(Shard { index, of }) }
+        if index == 0 || index > of { Err(invalid()) } else { Ok(Shard { index, of }) }
     }
 }
 
@@ -144,7 +154,7 @@ impl fmt::Display for Shard {
     }
 }
 
-impl IntoIterator for Seeds {
+impl IntoIterator for SeedRange {
     type Item = u64;
     type IntoIter = Range<u64>;
 
@@ -153,16 +163,16 @@ impl IntoIterator for Seeds {
     }
 }
 
-impl FromStr for Seeds {
+impl FromStr for SeedRange {
     type Err = SeedError;
 
-    fn from_str(text: &str) -> Result<Seeds, SeedError> {
+    fn from_str(text: &str) -> Result<SeedRange, SeedError> {
         let seed = |part: &str| parse_seed(part).map_err(|_| SeedError::Range(text.to_string()));
         let empty = || SeedError::Empty(text.to_string());
         if let Some((start, count)) = text.split_once('+') {
             let (start, count) = (seed(start)?, seed(count)?);
             let end = start.checked_add(count).ok_or_else(|| SeedError::Range(text.to_string()))?;
-            return Seeds::new(start, end).ok_or_else(empty);
+            return SeedRange::new(start, end).ok_or_else(empty);
         }
         match text.split_once("..") {
             Some((start, end)) => {
@@ -171,16 +181,16 @@ impl FromStr for Seeds {
                     Some(last) => seed(last)?.checked_add(1).ok_or_else(|| SeedError::Range(text.to_string()))?,
                     None => seed(end)?,
                 };
-                Seeds::new(start, end).ok_or_else(empty)
+                SeedRange::new(start, end).ok_or_else(empty)
             }
-            // A SHA as a count would request 10^18 runs; it can only be a seed given to the wrong flag.
+            // As a count, a SHA would request about 10^18 runs, so it must be a seed passed to the wrong option.
             None if text.trim().len() == 40 => Err(SeedError::Range(text.to_string())),
-            None => Seeds::new(0, seed(text)?).ok_or_else(empty),
+            None => SeedRange::new(0, seed(text)?).ok_or_else(empty),
         }
     }
 }
 
-impl fmt::Display for Seeds {
+impl fmt::Display for SeedRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}..{}", self.start, self.end)
     }
@@ -202,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_seed_is_refused_and_named() {
+    fn invalid_seed_is_rejected_and_quoted() {
         for text in ["", "x", "-1", "+1", "0x", "0x_1", "1.5", "18446744073709551616", "deadbeef", "é"] {
             assert_eq!(parse_seed(text), Err(SeedError::Seed(text.to_string())), "{text}");
         }
@@ -211,21 +221,21 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_rusts_and_a_count_starts_at_zero() {
-        let seeds = |text: &str| text.parse::<Seeds>().map(|seeds| seeds.iter());
+    fn ranges_use_rust_syntax_and_counts_start_at_zero() {
+        let seeds = |text: &str| text.parse::<SeedRange>().map(|seeds| seeds.iter());
         assert_eq!(seeds("0..500"), Ok(0..500));
         assert_eq!(seeds("7..=9"), Ok(7..10));
         assert_eq!(seeds("0x10..0x20"), Ok(16..32));
         assert_eq!(seeds("500"), Ok(0..500));
         assert_eq!(seeds("17+500"), Ok(17..517));
         assert_eq!(seeds("00000000000000ff0123456789abcdef01234567+5"), Ok(255..260));
-        assert_eq!(Seeds::new(3, 5).unwrap().to_string().parse(), Ok(Seeds::new(3, 5).unwrap()));
+        assert_eq!(SeedRange::new(3, 5).unwrap().to_string().parse(), Ok(SeedRange::new(3, 5).unwrap()));
     }
 
     #[test]
-    fn a_range_without_a_seed_is_refused() {
+    fn empty_and_malformed_ranges_are_rejected() {
         for text in ["0", "5..5", "9..3", "5+0"] {
-            assert_eq!(text.parse::<Seeds>(), Err(SeedError::Empty(text.to_string())), "{text}");
+            assert_eq!(text.parse::<SeedRange>(), Err(SeedError::Empty(text.to_string())), "{text}");
         }
         for text in [
             "..",
@@ -238,27 +248,28 @@ mod tests {
             "0xffffffffffffffff+1",
             "00000000000000ff0123456789abcdef01234567",
         ] {
-            assert_eq!(text.parse::<Seeds>(), Err(SeedError::Range(text.to_string())), "{text}");
+            assert_eq!(text.parse::<SeedRange>(), Err(SeedError::Range(text.to_string())), "{text}");
         }
     }
 
     #[test]
-    fn one_seed_wins_over_many_and_a_typo_is_an_error() {
-        assert_eq!(Seeds::choose(Some("7"), Some("0..9"), 3).unwrap().iter(), 7..8);
-        assert_eq!(Seeds::choose(None, Some("0..9"), 3).unwrap().iter(), 0..9);
-        assert_eq!(Seeds::choose(None, None, 3).unwrap().iter(), 0..3);
-        assert!(Seeds::choose(Some("seven"), None, 3).is_err());
-        assert!(Seeds::choose(None, Some("many"), 3).is_err());
+    fn single_seed_takes_precedence_and_typos_are_errors() {
+        assert_eq!(SeedRange::choose(Some("7"), Some("0..9"), 3).unwrap().iter(), 7..8);
+        assert_eq!(SeedRange::choose(None, Some("0..9"), 3).unwrap().iter(), 0..9);
+        assert_eq!(SeedRange::choose(None, None, 3).unwrap().iter(), 0..3);
+        assert!(SeedRange::choose(Some("seven"), None, 3).is_err());
+        assert!(SeedRange::choose(None, Some("many"), 3).is_err());
     }
 
     #[test]
-    fn shards_are_disjoint_and_leave_no_seed_out() {
-        for (whole, of) in [("0..10", 3), ("5..12", 7), ("0..18446744073709551615", 8), ("3..5", 4)] {
-            let whole: Seeds = whole.parse().unwrap();
-            let parts: Vec<Seeds> = (1..=of).filter_map(|index| Shard { index, of }.part(whole)).collect();
-            assert_eq!((parts[0].start, parts.last().unwrap().end), (whole.start, whole.end));
+    fn shards_partition_the_range() {
+        for (all_seeds, of) in [("0..10", 3), ("5..12", 7), ("0..18446744073709551615", 8), ("3..5", 4)] {
+            let all_seeds: SeedRange = all_seeds.parse().unwrap();
+            let parts: Vec<SeedRange> =
+                (1..=of).filter_map(|index| Shard { index, of }.select_seeds(all_seeds)).collect();
+            assert_eq!((parts[0].start, parts.last().unwrap().end), (all_seeds.start, all_seeds.end));
             assert!(parts.windows(2).all(|pair| pair[0].end == pair[1].start), "{parts:?}");
-            let sizes: Vec<u64> = parts.iter().map(Seeds::count).collect();
+            let sizes: Vec<u64> = parts.iter().map(SeedRange::count).collect();
             assert!(sizes.iter().max().unwrap() - sizes.iter().min().unwrap() <= 1, "{sizes:?}");
         }
         assert_eq!("3/8".parse(), Ok(Shard { index: 3, of: 8 }));

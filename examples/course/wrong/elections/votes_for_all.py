@@ -1,4 +1,4 @@
-"""A node votes for whoever asks, also for two in one term."""
+"""Bug: a node grants every vote request, even several in one term."""
 
 import sys
 
@@ -7,9 +7,9 @@ sys.path.append(f"{sys.path[0]}/../../solutions")
 from elections import Elections, run
 
 
-class Generous(Elections):
-    def grants(self, src, body):
+class VotesForAll(Elections):
+    def should_grant_vote(self, src, body):
         return body["term"] == self.term
 
 
-run(Generous())
+run(VotesForAll())

@@ -1,4 +1,4 @@
-"""What is saved is never synced, so that it survives a kill, but no loss of power."""
+"""Bug: saves are never synced, so they survive a crash but not a power loss."""
 
 import sys
 

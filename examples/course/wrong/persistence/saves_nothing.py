@@ -1,4 +1,4 @@
-"""Nothing is on the disk: a node that starts again has forgotten its vote and its log."""
+"""Bug: nothing is saved, so a node that restarts loses its vote and its log."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""A backup that has heard nothing for a while takes itself for the primary. So do all that are cut off from it."""
+"""Bug: a backup promotes itself after a timeout, even if it is only partitioned from the primary."""
 
 import sys
 
@@ -14,14 +14,14 @@ class Takeover(Primary):
     def start(self):
         self.acting = node.id == node.ids[0]
         node.role("primary" if self.acting else "backup")
-        self.tell() if self.acting else self.wait()
+        self.replicate() if self.acting else self.wait()
 
     def is_primary(self):
         return self.acting
 
-    def tell(self):
+    def replicate(self):
         node.broadcast(type="replicate", kv=self.store.kv, sessions=self.store.sessions)
-        node.after(node.timing["heartbeat_ms"], "tell", self.tell)
+        node.after(node.timing["heartbeat_ms"], "tell", self.replicate)
 
     def wait(self):
         node.after(node.timing["election_min_ms"] * (1 + node.ids.index(node.id)), "wait", self.take_over)
@@ -29,7 +29,7 @@ class Takeover(Primary):
     def take_over(self):
         self.acting = True
         node.role("primary")
-        self.tell()
+        self.replicate()
 
     def on_replicate(self, message):
         if not self.acting:

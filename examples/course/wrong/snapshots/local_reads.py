@@ -1,4 +1,4 @@
-"""The leader answers reads from its own store, without asking whether it still leads."""
+"""Bug: the leader serves reads locally without confirming that it is still the leader."""
 
 import sys
 

@@ -1,6 +1,6 @@
-//! Databases that keep a log, and whose power goes again and again in the middle of what they write.
+//! Databases that store a log and repeatedly lose power in the middle of a write.
 
-use crate::lines::{ask, serve};
+use crate::line_protocol::{send_request, serve};
 use redb::{ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
 use schism::fault::kinds::PowerLoss;
 use schism::prelude::*;
@@ -10,22 +10,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 trait Database: Send + Sized + 'static {
-    /// Opens it, and has it recover if need be.
-    fn open(folder: &Path) -> Result<Self, Box<dyn Error>>;
+    /// Opens the database, recovering it if necessary.
+    fn open(dir: &Path) -> Result<Self, Box<dyn Error>>;
 
-    /// Adds a record, and returns its place.
+    /// Appends a record and returns its index.
     fn append(&mut self, record: u64) -> Result<u64, Box<dyn Error>>;
 
-    /// All records.
+    /// Returns all records.
     fn read(&self) -> Result<Vec<u64>, Box<dyn Error>>;
 }
 
-/// SQLite with its journal in a file that it deletes, or (`WAL`) in one that it keeps and finds its way in by shared memory.
+/// SQLite with a rollback journal or, if `WAL` is set, with a write-ahead log indexed through shared memory.
 struct Sqlite<const WAL: bool>(rusqlite::Connection);
 
 impl<const WAL: bool> Database for Sqlite<WAL> {
-    fn open(folder: &Path) -> Result<Self, Box<dyn Error>> {
-        let database = rusqlite::Connection::open(folder.join("log.db"))?;
+    fn open(dir: &Path) -> Result<Self, Box<dyn Error>> {
+        let database = rusqlite::Connection::open(dir.join("log.db"))?;
         database.pragma_update(None, "journal_mode", if WAL { "WAL" } else { "DELETE" })?;
         database.pragma_update(None, "synchronous", "EXTRA")?;
         database.execute("create table if not exists log (place integer primary key, record integer)", ())?;
@@ -34,10 +34,10 @@ impl<const WAL: bool> Database for Sqlite<WAL> {
 
     fn append(&mut self, record: u64) -> Result<u64, Box<dyn Error>> {
         let transaction = self.0.transaction()?;
-        let place = transaction.query_row("select count(*) from log", (), |row| row.get(0))?;
-        transaction.execute("insert into log values (?1, ?2)", (place, record))?;
+        let index = transaction.query_row("select count(*) from log", (), |row| row.get(0))?;
+        transaction.execute("insert into log values (?1, ?2)", (index, record))?;
         transaction.commit()?;
-        Ok(place)
+        Ok(index)
     }
 
     fn read(&self) -> Result<Vec<u64>, Box<dyn Error>> {
@@ -50,8 +50,8 @@ impl<const WAL: bool> Database for Sqlite<WAL> {
 const LOG: TableDefinition<'_, u64, u64> = TableDefinition::new("log");
 
 impl Database for redb::Database {
-    fn open(folder: &Path) -> Result<Self, Box<dyn Error>> {
-        let database = redb::Database::create(folder.join("log.redb"))?;
+    fn open(dir: &Path) -> Result<Self, Box<dyn Error>> {
+        let database = redb::Database::create(dir.join("log.redb"))?;
         let transaction = database.begin_write()?;
         transaction.open_table(LOG)?;
         transaction.commit()?;
@@ -60,14 +60,14 @@ impl Database for redb::Database {
 
     fn append(&mut self, record: u64) -> Result<u64, Box<dyn Error>> {
         let transaction = self.begin_write()?;
-        let place = {
+        let index = {
             let mut log = transaction.open_table(LOG)?;
-            let place = log.len()?;
-            log.insert(place, record)?;
-            place
+            let index = log.len()?;
+            log.insert(index, record)?;
+            index
         };
         transaction.commit()?;
-        Ok(place)
+        Ok(index)
     }
 
     fn read(&self) -> Result<Vec<u64>, Box<dyn Error>> {
@@ -76,46 +76,46 @@ impl Database for redb::Database {
     }
 }
 
-/// A node that keeps a log in such a database.
-struct Keeper<D>(PhantomData<fn() -> D>);
+/// A service that stores a log in a database of type `D`.
+struct DatabaseLog<D>(PhantomData<fn() -> D>);
 
-impl<D> Default for Keeper<D> {
+impl<D> Default for DatabaseLog<D> {
     fn default() -> Self {
-        Keeper(PhantomData)
+        DatabaseLog(PhantomData)
     }
 }
 
-impl<D: Database> Service for Keeper<D> {
-    type Object = Log;
+impl<D: Database> Service for DatabaseLog<D> {
+    type Model = Log;
 
-    fn object(&self) -> Log {
+    fn model(&self) -> Log {
         Log
     }
 
-    async fn node(self: Arc<Self>, host: Host) {
-        // The power may go here, too.
-        let Ok(mut database) = D::open(host.folder()) else { return std::future::pending().await };
-        let answer = move |op| {
+    async fn run_node(self: Arc<Self>, host: Host) {
+        // The power may also fail while the database is being opened.
+        let Ok(mut database) = D::open(host.data_dir()) else { return std::future::pending().await };
+        let handler = move |op| {
             Ok(match op {
-                LogOp::Append(record) => LogAnswer::Appended(Some(database.append(record)?)),
-                LogOp::Read { from } => LogAnswer::Records(database.read()?.into_iter().skip(from as usize).collect()),
+                LogOp::Append(record) => LogResponse::Appended(Some(database.append(record)?)),
+                LogOp::Read { from } => LogResponse::Records(database.read()?.into_iter().skip(from as usize).collect()),
             })
         };
-        serve(answer).await;
+        serve(handler).await;
     }
 
-    async fn call(&self, _: &Host, call: Call<'_, LogOp>) -> Answer<LogAnswer> {
-        ask(call.node, call.op).await
+    async fn call(&self, _: &Host, call: CallRequest<'_, LogOp>) -> CallResult<LogResponse> {
+        send_request(call.node, call.op).await
     }
 }
 
-/// Fifty times (`SCHISM_SEEDS=20` makes a thousand) the power goes at some write or sync, and what was not synced has reached the disk in part or not at all. Each time
-/// the database recovers what it has acknowledged.
-async fn fifty_power_losses<D: Database>(cluster: Cluster<Keeper<D>>) -> Result<(), Unanswered> {
+/// Cuts the power fifty times, each at a random write or sync and with torn writes. The database must recover all
+/// acknowledged records every time. `SCHISM_SEEDS=20` gives a thousand power losses.
+async fn fifty_power_losses<D: Database>(cluster: Cluster<DatabaseLog<D>>) -> Result<(), ClientError> {
     let mut record = 0;
     for _ in 0..50 {
-        let nth = 1 + cluster.client().random_below(80);
-        cluster.begin(PowerLoss { target: "n1".into(), torn: true, at_operation: Some(nth), from_seek: false });
+        let nth = 1 + cluster.client_host().random_below(80);
+        cluster.inject(PowerLoss { target: "n1".into(), torn: true, at_operation: Some(nth), from_seek: false });
         while cluster.call("n1", LogOp::Append(record)).await.is_ok() {
             record += 1;
         }
@@ -127,16 +127,16 @@ async fn fifty_power_losses<D: Database>(cluster: Cluster<Keeper<D>>) -> Result<
 }
 
 #[schism::test(nodes = 1, seeds = 5)]
-async fn sqlite_recovers(cluster: Cluster<Keeper<Sqlite<false>>>) -> Result<(), Unanswered> {
+async fn sqlite_recovers(cluster: Cluster<DatabaseLog<Sqlite<false>>>) -> Result<(), ClientError> {
     fifty_power_losses(cluster).await
 }
 
 #[schism::test(nodes = 1, seeds = 5)]
-async fn sqlite_with_a_log_recovers(cluster: Cluster<Keeper<Sqlite<true>>>) -> Result<(), Unanswered> {
+async fn sqlite_with_wal_recovers(cluster: Cluster<DatabaseLog<Sqlite<true>>>) -> Result<(), ClientError> {
     fifty_power_losses(cluster).await
 }
 
 #[schism::test(nodes = 1, seeds = 5)]
-async fn redb_recovers(cluster: Cluster<Keeper<redb::Database>>) -> Result<(), Unanswered> {
+async fn redb_recovers(cluster: Cluster<DatabaseLog<redb::Database>>) -> Result<(), ClientError> {
     fifty_power_losses(cluster).await
 }

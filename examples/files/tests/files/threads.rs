@@ -1,18 +1,18 @@
-//! A node whose threads all write to one file at the same time: the order in which they get there is the same in each run of a seed,
-//! or the test would fail.
+//! A node whose threads write to one file concurrently. The test passes only if they interleave identically in every
+//! run of a seed.
 
-use crate::lines::{ask, serve};
+use crate::line_protocol::{send_request, serve};
 use crate::logs::{append, read};
 use schism::prelude::*;
 use std::sync::Arc;
 
 #[derive(Default)]
-struct Crew;
+struct ConcurrentWriters;
 
-/// Any order is right.
-struct Order;
+/// A model that accepts any order of writes.
+struct AnyOrder;
 
-impl Model for Order {
+impl Model for AnyOrder {
     type State = ();
     type Op = ();
     type Ret = Vec<u64>;
@@ -24,32 +24,32 @@ impl Model for Order {
     }
 }
 
-impl Object for Order {
-    fn operation(&self, _: &Op) {}
+impl WorkloadModel for AnyOrder {
+    fn map_operation(&self, _: &Op) {}
 }
 
-impl Service for Crew {
-    type Object = Order;
+impl Service for ConcurrentWriters {
+    type Model = AnyOrder;
 
-    fn object(&self) -> Order {
-        Order
+    fn model(&self) -> AnyOrder {
+        AnyOrder
     }
 
-    async fn node(self: Arc<Self>, host: Host) {
+    async fn run_node(self: Arc<Self>, host: Host) {
         for writer in 0..8 {
-            let folder = host.folder().to_owned();
-            std::thread::spawn(move || (0..5).try_for_each(|_| append(&folder, 0, writer, true).map(drop)));
+            let dir = host.data_dir().to_owned();
+            std::thread::spawn(move || (0..5).try_for_each(|_| append(&dir, 0, writer, true).map(drop)));
         }
-        serve(move |()| Ok(read(host.folder(), 0)?)).await;
+        serve(move |()| Ok(read(host.data_dir(), 0)?)).await;
     }
 
-    async fn call(&self, _: &Host, call: Call<'_, ()>) -> Answer<Vec<u64>> {
-        ask(call.node, call.op).await
+    async fn call(&self, _: &Host, call: CallRequest<'_, ()>) -> CallResult<Vec<u64>> {
+        send_request(call.node, call.op).await
     }
 }
 
 #[schism::test(nodes = 1)]
-async fn threads_take_turns(cluster: Cluster<Crew>) -> Result<(), Unanswered> {
+async fn threads_interleave_deterministically(cluster: Cluster<ConcurrentWriters>) -> Result<(), ClientError> {
     assert_eq!(cluster.call_any(()).await?.len(), 40);
     Ok(())
 }

@@ -1,44 +1,45 @@
-//! The part of EDN (github.com/edn-format/edn) that histories use, and JSON, whose values are all values of EDN. The rest
-//! is skipped correctly.
+//! A parser for JSON and for the subset of [EDN](https://github.com/edn-format/edn) that histories use.
+//!
+//! Every JSON value is also an EDN value. Other EDN syntax is skipped correctly.
 
 use super::FormatError;
 use crate::history::columns::Label;
 use crate::sort::ColdSort;
 use std::borrow::Cow;
 
-/// A value of EDN or JSON. Lists count as vectors, to which they are equal.
+/// An EDN or JSON value. Lists are represented as vectors, since EDN treats them as equal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Edn {
-    /// `nil`, `null`.
+    /// `nil` or `null`.
     #[default]
     Nil,
-    /// `true`, `false`.
-    Flag(bool),
-    /// A whole number.
+    /// `true` or `false`.
+    Bool(bool),
+    /// An integer.
     Integer(i64),
-    /// Anything else, as written: symbols, characters, tagged values, numbers that are too big. Fractions have no zeros at the
-    /// end.
+    /// Any other value in its source form: a symbol, character, tagged value, decimal or oversized integer. Decimals
+    /// have no trailing zeros.
     Other(String),
-    /// `"text"`.
+    /// A string, such as `"text"`.
     Text(String),
-    /// `:name`, without the colon.
+    /// A keyword such as `:name`, stored without the colon.
     Keyword(String),
-    /// `[1 2]` and `(1 2)`.
+    /// A vector or list, such as `[1 2]` or `(1 2)`.
     Vector(Vec<Edn>),
-    /// `#{1 2}`, sorted: the order in which it is written means nothing.
+    /// A set, such as `#{1 2}`. The elements are sorted.
     Set(Vec<Edn>),
-    /// `{:a 1}`, sorted as well.
+    /// A map, such as `{:a 1}`. The entries are sorted.
     Map(Vec<(Edn, Edn)>),
 }
 
 impl Edn {
-    /// The value of a key in a map, which may be a keyword or, as in JSON, a text.
+    /// Returns the value for the keyword or string key `name`, if this is a map.
     pub fn get(&self, name: &str) -> Option<&Edn> {
         let Edn::Map(entries) = self else { return None };
         entries.iter().find(|(key, _)| key.name() == Some(name)).map(|(_, value)| value)
     }
 
-    /// The name of a keyword, or a text: JSON writes `"append"` for EDN's `:append`.
+    /// Returns the contents of a keyword or string. JSON uses `"append"` where EDN uses `:append`.
     pub fn name(&self) -> Option<&str> {
         match self {
             Edn::Keyword(name) | Edn::Text(name) => Some(name),
@@ -46,38 +47,39 @@ impl Edn {
         }
     }
 
-    /// Whether it contains other values.
+    /// Returns `true` for a vector, set or map.
     pub(crate) fn is_collection(&self) -> bool {
         matches!(self, Edn::Vector(_) | Edn::Set(_) | Edn::Map(_))
     }
 
-    /// A value's spelling. Different values have different spellings, and equal ones have one.
-    pub fn spelt(&self) -> String {
+    /// Formats the value as canonical EDN. Two values have the same output if and only if they are equal.
+    pub fn to_edn_string(&self) -> String {
         match self {
             Edn::Nil => "nil".to_owned(),
-            Edn::Flag(flag) => flag.to_string(),
+            Edn::Bool(flag) => flag.to_string(),
             Edn::Integer(number) => number.to_string(),
             Edn::Other(text) => text.clone(),
             Edn::Text(text) => format!("{text:?}"),
             Edn::Keyword(name) => format!(":{name}"),
-            Edn::Vector(values) => format!("[{}]", values.iter().map(Edn::spelt).collect::<Vec<_>>().join(" ")),
-            Edn::Set(values) => format!("#{{{}}}", values.iter().map(Edn::spelt).collect::<Vec<_>>().join(" ")),
+            Edn::Vector(values) => format!("[{}]", values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")),
+            Edn::Set(values) => format!("#{{{}}}", values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")),
             Edn::Map(entries) => {
-                let entries = entries.iter().map(|(key, value)| format!("{} {}", key.spelt(), value.spelt()));
+                let entries =
+                    entries.iter().map(|(key, value)| format!("{} {}", key.to_edn_string(), value.to_edn_string()));
                 format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
             }
         }
     }
 
-    /// The value as a label, which differs from the labels of all other values.
-    pub(crate) fn label(&self) -> Label {
+    /// Converts the value to a label. Distinct values have distinct labels.
+    pub(crate) fn to_label(&self) -> Label {
         match self {
             Edn::Text(text) => Label::Text(text.clone()),
-            other => Label::Other(other.spelt()),
+            other => Label::Other(other.to_edn_string()),
         }
     }
 
-    /// The name of a keyword, without colon.
+    /// Returns the name of a keyword, without the colon.
     pub(crate) fn keyword(&self) -> Option<&str> {
         match self {
             Edn::Keyword(name) => Some(name),
@@ -86,87 +88,89 @@ impl Edn {
     }
 }
 
-/// Below this every whole number is a floating-point number of its own.
-const EXACT: f64 = (1u64 << 53) as f64;
+/// The bound below which `f64` represents every integer exactly.
+const MAX_EXACT_INTEGER: f64 = (1u64 << 53) as f64;
 
-/// Decimal numbers of so many digits are different floating-point numbers.
-const EXACT_DIGITS: usize = 15;
+/// The number of decimal digits up to which distinct decimals map to distinct `f64` values.
+const MAX_EXACT_DIGITS: usize = 15;
 
-/// Deeper nesting than this is refused.
-const DEEPEST: usize = 64;
+/// The maximum nesting depth.
+const MAX_DEPTH: usize = 64;
 
-/// Reads values from text, one after another.
-pub(super) struct Reader<'a> {
+/// A streaming parser for EDN or JSON values.
+pub(super) struct EdnReader<'a> {
     text: &'a [u8],
-    at: usize,
-    /// Whether the text is JSON: then colons and commas only separate, and `null` is nil.
+    offset: usize,
+    /// Whether the input is JSON, in which colons are separators and `null` is nil.
     is_json: bool,
-    /// The line being read, from 1.
+    /// The current line number, starting at 1.
     pub line: usize,
 }
 
-impl<'a> Reader<'a> {
-    pub(crate) fn new(text: &'a [u8]) -> Reader<'a> {
-        Reader { text, at: 0, is_json: false, line: 1 }
+impl<'a> EdnReader<'a> {
+    pub(crate) fn new(text: &'a [u8]) -> EdnReader<'a> {
+        EdnReader { text, offset: 0, is_json: false, line: 1 }
     }
 
-    pub(crate) fn json(text: &'a [u8]) -> Reader<'a> {
-        Reader { is_json: true, ..Reader::new(text) }
+    pub(crate) fn json(text: &'a [u8]) -> EdnReader<'a> {
+        EdnReader { is_json: true, ..EdnReader::new(text) }
     }
 
-    /// Skips white space and comments; returns whether a value follows.
+    /// Skips whitespace and comments, and returns `true` if any input remains.
     pub(crate) fn has_more(&mut self) -> Result<bool, FormatError> {
-        self.blank(0)?;
-        Ok(self.at < self.text.len())
+        self.skip_whitespace(0)?;
+        Ok(self.offset < self.text.len())
     }
 
-    /// What has not been read yet.
+    /// Returns the unread input.
     pub(crate) fn rest(&self) -> &'a [u8] {
-        &self.text[self.at..]
+        &self.text[self.offset..]
     }
 
-    /// Steps into a map, past a record's tag. Returns whether there was one; if not, nothing is read.
+    /// Consumes the opening brace of a map and any record tag before it. Returns `false` and consumes nothing if the
+    /// next value is not a map.
     pub(crate) fn enter_map(&mut self) -> Result<bool, FormatError> {
-        self.blank(0)?;
-        let (at, line) = (self.at, self.line);
-        if self.text.get(self.at) == Some(&b'#') {
-            self.at += 1;
-            self.word();
-            self.blank(0)?;
+        self.skip_whitespace(0)?;
+        let (at, line) = (self.offset, self.line);
+        if self.text.get(self.offset) == Some(&b'#') {
+            self.offset += 1;
+            self.token();
+            self.skip_whitespace(0)?;
         }
-        let enters = self.text.get(self.at) == Some(&b'{') && self.text.get(at..at + 2) != Some(b"#{");
+        let enters = self.text.get(self.offset) == Some(&b'{') && self.text.get(at..at + 2) != Some(b"#{");
         if enters {
-            self.at += 1;
+            self.offset += 1;
         } else {
-            (self.at, self.line) = (at, line);
+            (self.offset, self.line) = (at, line);
         }
         Ok(enters)
     }
 
-    /// The next key of the map entered, if it is a keyword or a text; an empty name for any other. `None` at its end.
-    pub(crate) fn key(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
-        self.blank(0)?;
-        if self.text.get(self.at) == Some(&b'}') {
-            self.at += 1;
+    /// Reads the next key of the current map, or returns `None` at its end. A key that is neither a keyword nor a
+    /// string yields an empty name.
+    pub(crate) fn read_key(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
+        self.skip_whitespace(0)?;
+        if self.text.get(self.offset) == Some(&b'}') {
+            self.offset += 1;
             return Ok(None);
         }
-        self.name().map(|name| Some(name.unwrap_or_default()))
+        self.read_name().map(|name| Some(name.unwrap_or_default()))
     }
 
-    /// The next value, if it is a keyword or a text. It is read in any case.
-    pub(crate) fn name(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
-        self.blank(0)?;
-        // Nearly all are plain, and need no copy.
-        if let (Some(b':'), false) = (self.text.get(self.at), self.is_json) {
-            self.at += 1;
-            return Ok(Some(String::from_utf8_lossy(self.word())));
+    /// Consumes the next value and returns its contents if it is a keyword or string.
+    pub(crate) fn read_name(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
+        self.skip_whitespace(0)?;
+        // Fast path: almost all names have no escapes and can be borrowed.
+        if let (Some(b':'), false) = (self.text.get(self.offset), self.is_json) {
+            self.offset += 1;
+            return Ok(Some(String::from_utf8_lossy(self.token())));
         }
-        if self.text.get(self.at) == Some(&b'"') {
-            let begin = self.at + 1;
-            let length = self.text[begin..].iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
-            if self.text.get(begin + length) == Some(&b'"') {
-                self.at = begin + length + 1;
-                return Ok(Some(String::from_utf8_lossy(&self.text[begin..begin + length])));
+        if self.text.get(self.offset) == Some(&b'"') {
+            let start = self.offset + 1;
+            let length = self.text[start..].iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+            if self.text.get(start + length) == Some(&b'"') {
+                self.offset = start + length + 1;
+                return Ok(Some(String::from_utf8_lossy(&self.text[start..start + length])));
             }
         }
         Ok(match self.value(0)? {
@@ -175,42 +179,46 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The next value; `None` at the end of the text.
+    /// Reads the next value, or returns `None` at the end of the input.
     pub(crate) fn next(&mut self) -> Result<Option<Edn>, FormatError> {
-        self.blank(0)?;
-        if self.at == self.text.len() { Ok(None) } else { self.value(0).map(Some) }
+        self.skip_whitespace(0)?;
+        if self.offset == self.text.len() { Ok(None) } else { self.value(0).map(Some) }
     }
 
-    /// Calls `take` at the beginning of each value of a history, whose values come one after another or all in one vector.
-    pub(crate) fn each(
+    /// Calls `visit` at the start of each top-level value. The values may be enclosed in a single vector.
+    pub(crate) fn for_each_value(
         &mut self,
-        mut take: impl FnMut(&mut Reader<'a>) -> Result<(), FormatError>,
+        mut visit: impl FnMut(&mut EdnReader<'a>) -> Result<(), FormatError>,
     ) -> Result<(), FormatError> {
-        let within = self.enter()?;
-        let begun = self.line;
+        let is_enclosed = self.enter_vector()?;
+        let start_line = self.line;
         while self.has_more()? {
-            if within && matches!(self.text[self.at], b']' | b')') {
-                self.at += 1;
-                return if self.has_more()? { self.error("something follows the history") } else { Ok(()) };
+            if is_enclosed && matches!(self.text[self.offset], b']' | b')') {
+                self.offset += 1;
+                return if self.has_more()? {
+                    self.error("unexpected input after the end of the history")
+                } else {
+                    Ok(())
+                };
             }
-            take(self)?;
+            visit(self)?;
         }
-        if within {
-            return Err(FormatError::new(begun, "the history begins with a bracket here, which is never closed"));
+        if is_enclosed {
+            return Err(FormatError::new(start_line, "the history's opening bracket is never closed"));
         }
         Ok(())
     }
 
-    /// Steps into a vector or list. Returns whether there was one.
-    pub(crate) fn enter(&mut self) -> Result<bool, FormatError> {
-        self.blank(0)?;
-        let enters = matches!(self.text.get(self.at), Some(b'[' | b'('));
-        self.at += usize::from(enters);
+    /// Consumes the opening bracket of a vector or list. Returns `false` if there is none.
+    pub(crate) fn enter_vector(&mut self) -> Result<bool, FormatError> {
+        self.skip_whitespace(0)?;
+        let enters = matches!(self.text.get(self.offset), Some(b'[' | b'('));
+        self.offset += usize::from(enters);
         Ok(enters)
     }
 
-    /// The next value, which must be there.
-    pub(crate) fn need(&mut self) -> Result<Edn, FormatError> {
+    /// Reads the next value. The end of the input is an error.
+    pub(crate) fn read_value(&mut self) -> Result<Edn, FormatError> {
         self.value(0)
     }
 
@@ -218,27 +226,27 @@ impl<'a> Reader<'a> {
         Err(FormatError::new(self.line, reason))
     }
 
-    fn step(&mut self) -> Option<u8> {
-        let byte = *self.text.get(self.at)?;
-        self.at += 1;
+    fn next_byte(&mut self) -> Option<u8> {
+        let byte = *self.text.get(self.offset)?;
+        self.offset += 1;
         self.line += usize::from(byte == b'\n');
         Some(byte)
     }
 
-    /// Skips white space, commas, comments and discarded values.
-    fn blank(&mut self, depth: usize) -> Result<(), FormatError> {
+    /// Skips whitespace, commas, comments and discarded values.
+    fn skip_whitespace(&mut self, depth: usize) -> Result<(), FormatError> {
         loop {
-            match self.text.get(self.at) {
+            match self.text.get(self.offset) {
                 Some(byte) if byte.is_ascii_whitespace() || *byte == b',' || *byte == b':' && self.is_json => {
-                    self.step();
+                    self.next_byte();
                 }
                 Some(b';') if !self.is_json => {
-                    while self.text.get(self.at).is_some_and(|byte| *byte != b'\n') {
-                        self.at += 1;
+                    while self.text.get(self.offset).is_some_and(|byte| *byte != b'\n') {
+                        self.offset += 1;
                     }
                 }
-                Some(b'#') if self.text.get(self.at + 1) == Some(&b'_') => {
-                    self.at += 2;
+                Some(b'#') if self.text.get(self.offset + 1) == Some(&b'_') => {
+                    self.offset += 2;
                     self.value(depth + 1)?;
                 }
                 _ => return Ok(()),
@@ -247,13 +255,13 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, depth: usize) -> Result<Edn, FormatError> {
-        if depth > DEEPEST {
+        if depth > MAX_DEPTH {
             return self.error("values are nested too deeply");
         }
-        self.blank(depth)?;
-        match self.text.get(self.at) {
-            None => self.error("the text ends in the middle of a value"),
-            Some(b'"') => self.text(),
+        self.skip_whitespace(depth)?;
+        match self.text.get(self.offset) {
+            None => self.error("unexpected end of input in the middle of a value"),
+            Some(b'"') => self.string(),
             Some(b'[' | b'(') => self.sequence(depth).map(Edn::Vector),
             Some(b'{') => {
                 let entries = self.sequence(depth)?;
@@ -266,91 +274,92 @@ impl<'a> Reader<'a> {
                 entries.cold_sort();
                 Ok(Edn::Map(entries))
             }
-            Some(b'#') if self.text.get(self.at + 1) == Some(&b'{') => {
-                self.at += 1;
+            Some(b'#') if self.text.get(self.offset + 1) == Some(&b'{') => {
+                self.offset += 1;
                 let mut elements = self.sequence(depth)?;
                 elements.cold_sort();
                 Ok(Edn::Set(elements))
             }
-            // `##NaN`, and `#'name`, which is a variable's name.
-            Some(b'#') if matches!(self.text.get(self.at + 1), Some(b'#' | b'\'')) => {
-                Ok(Edn::Other(String::from_utf8_lossy(self.word()).into_owned()))
+            // `##NaN`, or a var such as `#'name`.
+            Some(b'#') if matches!(self.text.get(self.offset + 1), Some(b'#' | b'\'')) => {
+                Ok(Edn::Other(String::from_utf8_lossy(self.token()).into_owned()))
             }
-            // Old Clojures print `#<Exception java.net.ConnectException: refused>`, which nothing can read.
-            Some(b'#') if self.text.get(self.at + 1) == Some(&b'<') => {
+            // Old versions of Clojure print unreadable objects such as
+            // `#<Exception java.net.ConnectException: refused>`.
+            Some(b'#') if self.text.get(self.offset + 1) == Some(&b'<') => {
                 let length = self.rest().iter().take_while(|byte| !matches!(byte, b'>' | b'\n')).count();
                 let object = String::from_utf8_lossy(&self.rest()[..length]).into_owned();
-                self.at += length + usize::from(self.text.get(self.at + length) == Some(&b'>'));
+                self.offset += length + usize::from(self.text.get(self.offset + length) == Some(&b'>'));
                 Ok(Edn::Other(object))
             }
             Some(b'#') => {
-                self.at += 1;
-                let tag = String::from_utf8_lossy(self.word()).into_owned();
+                self.offset += 1;
+                let tag = String::from_utf8_lossy(self.token()).into_owned();
                 Ok(match self.value(depth + 1)? {
-                    // A record's tag adds nothing to its shape.
+                    // Ignore the tag of a record.
                     record @ (Edn::Vector(_) | Edn::Set(_) | Edn::Map(_)) => record,
-                    value => Edn::Other(format!("#{tag} {}", value.spelt())),
+                    value => Edn::Other(format!("#{tag} {}", value.to_edn_string())),
                 })
             }
-            // A character, which may be a bracket.
+            // A character literal, which may be a bracket.
             Some(b'\\') => {
-                let begin = self.at;
-                self.at = (begin + 2).min(self.text.len());
-                self.word();
-                Ok(Edn::Other(String::from_utf8_lossy(&self.text[begin..self.at]).into_owned()))
+                let start = self.offset;
+                self.offset = (start + 2).min(self.text.len());
+                self.token();
+                Ok(Edn::Other(String::from_utf8_lossy(&self.text[start..self.offset]).into_owned()))
             }
-            Some(b']' | b')' | b'}') => self.error("a closing bracket without an opening one"),
-            Some(b';') => self.error("a `;` where a value should be"),
+            Some(b']' | b')' | b'}') => self.error("unmatched closing bracket"),
+            Some(b';') => self.error("expected a value, found `;`"),
             Some(_) => self.atom(),
         }
     }
 
     fn sequence(&mut self, depth: usize) -> Result<Vec<Edn>, FormatError> {
-        let (opened, line) = (self.step(), self.line);
+        let (opened, line) = (self.next_byte(), self.line);
         let closing = match opened {
             Some(b'[') => b']',
             Some(b'(') => b')',
             _ => b'}',
         };
-        // Most are pairs, and a long history has millions.
+        // Most sequences are pairs, and a long history has millions of them.
         let mut values = Vec::with_capacity(2);
         loop {
-            self.blank(depth)?;
-            match self.text.get(self.at) {
+            self.skip_whitespace(depth)?;
+            match self.text.get(self.offset) {
                 Some(byte) if *byte == closing => {
-                    self.at += 1;
+                    self.offset += 1;
                     return Ok(values);
                 }
-                None => return Err(FormatError::new(line, "a bracket is opened here and never closed")),
+                None => return Err(FormatError::new(line, "the bracket opened on this line is never closed")),
                 Some(_) => values.push(self.value(depth + 1)?),
             }
         }
     }
 
-    fn text(&mut self) -> Result<Edn, FormatError> {
+    fn string(&mut self) -> Result<Edn, FormatError> {
         let line = self.line;
-        self.step();
+        self.next_byte();
         let mut bytes = Vec::new();
         loop {
-            match self.step() {
+            match self.next_byte() {
                 Some(b'"') => break,
-                Some(b'\\') => match self.step() {
+                Some(b'\\') => match self.next_byte() {
                     Some(b'n') => bytes.push(b'\n'),
                     Some(b't') => bytes.push(b'\t'),
                     Some(b'r') => bytes.push(b'\r'),
                     Some(byte @ (b'"' | b'\\' | b'/')) => bytes.push(byte),
                     Some(b'u') => {
-                        let letter = self.escaped().ok_or_else(|| {
-                            FormatError::new(line, "a string has a `\\u` without the four digits of a letter")
+                        let character = self.unicode_escape().ok_or_else(|| {
+                            FormatError::new(line, "invalid `\\u` escape: expected four digits in hexadecimal")
                         })?;
-                        bytes.extend(letter.encode_utf8(&mut [0; 4]).as_bytes());
+                        bytes.extend(character.encode_utf8(&mut [0; 4]).as_bytes());
                     }
                     // Other escapes only need to stay distinct from each other.
                     Some(byte) => bytes.extend([b'\\', byte]),
-                    None => return Err(FormatError::new(line, "a string is opened here and never closed")),
+                    None => return Err(FormatError::new(line, "the string opened on this line is never closed")),
                 },
                 Some(byte) => bytes.push(byte),
-                None => return Err(FormatError::new(line, "a string is opened here and never closed")),
+                None => return Err(FormatError::new(line, "the string opened on this line is never closed")),
             }
         }
         match String::from_utf8(bytes) {
@@ -359,59 +368,59 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The letter of a `\u00e9`, whose `\u` has been read. Letters beyond 16 bits are two of them, as in UTF-16.
-    fn escaped(&mut self) -> Option<char> {
+    /// Decodes an escape such as `\u00e9` after its `\u` prefix. Characters beyond 16 bits are UTF-16 surrogate pairs.
+    fn unicode_escape(&mut self) -> Option<char> {
         let digits = |text: &[u8]| {
             let digits = text.get(..4).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
             u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
         };
         let first = digits(self.rest())?;
-        self.at += 4;
+        self.offset += 4;
         let second = self.rest().strip_prefix(b"\\u").and_then(digits);
         let second = second.filter(|_| (0xd800..0xdc00).contains(&first));
-        self.at += if second.is_some() { 6 } else { 0 };
+        self.offset += if second.is_some() { 6 } else { 0 };
         char::decode_utf16([first].into_iter().chain(second)).next()?.ok()
     }
 
-    fn word(&mut self) -> &'a [u8] {
-        let begin = self.at;
+    fn token(&mut self) -> &'a [u8] {
+        let start = self.offset;
         let ends =
             |byte: &u8| byte.is_ascii_whitespace() || b",;\"[](){}".contains(byte) || self.is_json && *byte == b':';
-        while self.text.get(self.at).is_some_and(|byte| !ends(byte)) {
-            self.at += 1;
+        while self.text.get(self.offset).is_some_and(|byte| !ends(byte)) {
+            self.offset += 1;
         }
-        &self.text[begin..self.at]
+        &self.text[start..self.offset]
     }
 
     fn atom(&mut self) -> Result<Edn, FormatError> {
-        let Ok(word) = std::str::from_utf8(self.word()) else {
-            return self.error("a word is not valid UTF-8");
+        let Ok(token) = std::str::from_utf8(self.token()) else {
+            return self.error("a token is not valid UTF-8");
         };
-        let number = word.strip_prefix('+').unwrap_or(word);
+        let number = token.strip_prefix('+').unwrap_or(token);
         let numeric = number.trim_start_matches('-').starts_with(|first: char| first.is_ascii_digit());
-        Ok(match word {
+        Ok(match token {
             "nil" => Edn::Nil,
             "null" if self.is_json => Edn::Nil,
-            "true" => Edn::Flag(true),
-            "false" => Edn::Flag(false),
+            "true" => Edn::Bool(true),
+            "false" => Edn::Bool(false),
             _ if numeric => {
                 let number = number.strip_suffix('N').unwrap_or(number);
-                number.parse().map_or_else(|_| self.fraction(number), Edn::Integer)
+                number.parse().map_or_else(|_| self.decimal(number), Edn::Integer)
             }
-            _ => match word.strip_prefix(':') {
+            _ => match token.strip_prefix(':') {
                 Some(name) => Edn::Keyword(name.to_owned()),
-                None => Edn::Other(word.to_owned()),
+                None => Edn::Other(token.to_owned()),
             },
         })
     }
 
-    /// A number that is no small whole one. `0.10` is `0.1`, and in JSON `1.0` is `1`.
-    fn fraction(&self, number: &str) -> Edn {
+    /// Normalizes a number that is not an `i64` literal: `0.10` becomes `0.1`, and in JSON `1.0` becomes `1`.
+    fn decimal(&self, number: &str) -> Edn {
         let digits = number.split(['e', 'E']).next().unwrap_or(number).trim_end_matches('0');
-        let is_exact = digits.bytes().filter(u8::is_ascii_digit).count() <= EXACT_DIGITS;
+        let is_exact = digits.bytes().filter(u8::is_ascii_digit).count() <= MAX_EXACT_DIGITS;
         let is_decimal = number.contains(['.', 'e', 'E']) && is_exact;
         match number.parse::<f64>() {
-            Ok(value) if is_decimal && self.is_json && value.fract() == 0.0 && value.abs() < EXACT => {
+            Ok(value) if is_decimal && self.is_json && value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER => {
                 Edn::Integer(value as i64)
             }
             Ok(value) if is_decimal && value.is_finite() => Edn::Other(format!("{value:?}")),

@@ -1,26 +1,26 @@
-//! Writes Jepsen's EDN, which `events` reads.
+//! Writer for Jepsen's EDN format. The `events` module parses it.
 
-use crate::history::Columns;
-use crate::history::columns::{Call, Ending, Label, Mark, NEVER_NS};
+use crate::history::ColumnarHistory;
+use crate::history::columns::{CompletionType, Label, NEVER_NS, NemesisEvent, RegisterCall};
 use crate::sort::ColdSort;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// Writes Jepsen events with independent keys.
+/// Formats a history as Jepsen events with independent keys.
 ///
-/// Some of our calls have no counterpart in Jepsen. A delete becomes a write of nil. A cas that found another value
-/// becomes a read of that value (Jepsen's `:fail` would not report it), with its request under `:cas`. After an unknown
-/// outcome a client goes on as another process.
-pub fn write(columns: &Columns) -> String {
-    let spelt = |label: &Label| match label {
+/// Some operations have no Jepsen equivalent. A delete becomes a write of nil. A cas that found a different value
+/// becomes a read of that value, which Jepsen's `:fail` would not report, with its arguments under `:cas`. After an
+/// indeterminate outcome, a client continues as a new process.
+pub fn write(columns: &ColumnarHistory) -> String {
+    let format_label = |label: &Label| match label {
         Label::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
         Label::Other(spelling) => spelling.clone(),
     };
     let value = |value: Option<u64>| match value {
         None => "nil".to_owned(),
-        Some(value) => columns.labels.values.get(&value).map_or(value.to_string(), spelt),
+        Some(value) => columns.labels.values.get(&value).map_or(value.to_string(), format_label),
     };
-    // Invocations come before completions at equal times; completions that never came go last.
+    // Invocations precede completions at equal times. Indeterminate completions go last.
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * columns.len());
     for at in 0..columns.len() {
         events.push((columns.starts[at], false, at));
@@ -30,72 +30,75 @@ pub fn write(columns: &Columns) -> String {
     let last_ns = events.iter().rev().map(|event| event.0).find(|time| *time != NEVER_NS).unwrap_or(0);
     let names = &columns.labels.clients;
     let numbers = columns.clients.iter().copied().filter(|client| !names.contains_key(client));
-    let mut processes = Processes { next: numbers.max().map_or(0, |most| most + 1), ..Processes::default() };
+    let mut processes = ProcessPool { next: numbers.max().map_or(0, |max| max + 1), ..ProcessPool::default() };
     let mut process_of = vec![0; columns.len()];
     let mut text = String::with_capacity(160 * columns.len());
-    let mut marks = columns.marks.iter().peekable();
+    let mut nemesis_events = columns.nemesis_events.iter().peekable();
     for (index, (time_ns, completes, at)) in events.into_iter().enumerate() {
-        while let Some(mark) = marks.next_if(|mark| mark.at_ns <= time_ns) {
-            text.push_str(&event_of(mark));
+        while let Some(event) = nemesis_events.next_if(|event| event.at_ns <= time_ns) {
+            text.push_str(&format_nemesis_event(event));
         }
         let row = columns.row(at);
-        let key = columns.labels.keys.get(&row.key).map_or(row.key.to_string(), spelt);
-        let answered = completes && row.ending == Ending::Ok;
-        let (f, value, more) = match row.call {
-            Call::Get(out) => ("read", if answered { value(out) } else { "nil".to_owned() }, String::new()),
-            Call::Put(new) => ("write", value(Some(new)), String::new()),
-            Call::Delete | Call::DeleteTold { found: true } => ("write", "nil".to_owned(), String::new()),
-            Call::DeleteTold { found: false } => ("read", "nil".to_owned(), String::new()),
-            Call::Cas { expected, new } => {
+        let key = columns.labels.keys.get(&row.key).map_or(row.key.to_string(), format_label);
+        let has_result = completes && row.completion == CompletionType::Ok;
+        let (f, value, extra) = match row.call {
+            RegisterCall::Get(out) => ("read", if has_result { value(out) } else { "nil".to_owned() }, String::new()),
+            RegisterCall::Put(new) => ("write", value(Some(new)), String::new()),
+            RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => {
+                ("write", "nil".to_owned(), String::new())
+            }
+            RegisterCall::DeleteWithResult { found: false } => ("read", "nil".to_owned(), String::new()),
+            RegisterCall::Cas { expected, new } => {
                 ("cas", format!("[{} {}]", value(expected), value(Some(new))), String::new())
             }
-            Call::CasMismatch { expected, new, found: Some(found) } => {
-                let asked = format!(", :cas [{} {}]", value(expected), value(Some(new)));
-                ("read", if answered { value(found) } else { "nil".to_owned() }, asked)
+            RegisterCall::CasMismatch { expected, new, found: Some(found) } => {
+                let arguments = format!(", :cas [{} {}]", value(expected), value(Some(new)));
+                ("read", if has_result { value(found) } else { "nil".to_owned() }, arguments)
             }
-            Call::CasMismatch { expected, new, found: None } => {
+            RegisterCall::CasMismatch { expected, new, found: None } => {
                 ("cas", format!("[{} {}]", value(expected), value(Some(new))), String::new())
             }
-            Call::Append(new) => ("append", value(Some(new)), String::new()),
+            RegisterCall::Append(new) => ("append", value(Some(new)), String::new()),
         };
-        let kind = match (completes, row.ending) {
+        let kind = match (completes, row.completion) {
             (false, _) => "invoke",
-            (true, Ending::Ok) if matches!(row.call, Call::CasMismatch { found: None, .. }) => "fail",
-            (true, Ending::Ok) => "ok",
-            (true, Ending::Fail) => "fail",
-            (true, Ending::Info) => "info",
+            (true, CompletionType::Ok) if matches!(row.call, RegisterCall::CasMismatch { found: None, .. }) => "fail",
+            (true, CompletionType::Ok) => "ok",
+            (true, CompletionType::Fail) => "fail",
+            (true, CompletionType::Info) => "info",
         };
         if completes {
-            processes.completes(row.client, process_of[at], row.ending != Ending::Info);
+            processes.release(row.client, process_of[at], row.completion != CompletionType::Info);
         } else {
-            process_of[at] = processes.invokes(row.client);
+            process_of[at] = processes.acquire(row.client);
         }
         let _ = writeln!(
             text,
-            "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {}, :time {}, :index {index}{more}}}",
-            names.get(&process_of[at]).map_or(process_of[at].to_string(), spelt),
+            "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {}, :time {}, :index {index}{extra}}}",
+            names.get(&process_of[at]).map_or(process_of[at].to_string(), format_label),
             time_ns.min(last_ns),
         );
     }
     text
 }
 
-/// A nemesis tells what it begins, and again when that is done.
-fn event_of(Mark { at_ns, what }: &Mark) -> String {
-    let (f, value) = what.split_once(' ').unwrap_or((what, "nil"));
+/// Formats a nemesis action, which Jepsen logs twice: at its start and at its end.
+fn format_nemesis_event(NemesisEvent { at_ns, name: description }: &NemesisEvent) -> String {
+    let (f, value) = description.split_once(' ').unwrap_or((description, "nil"));
     format!("{{:type :info, :f :{f}, :value {value}, :process :nemesis, :time {at_ns}}}\n").repeat(2)
 }
 
-/// Which process of a client is free: a process runs one operation at a time, and no more after an unknown outcome.
+/// The idle Jepsen processes of each client. A process runs one operation at a time and is retired after an
+/// indeterminate outcome.
 #[derive(Default)]
-struct Processes {
+struct ProcessPool {
     next: u32,
     free: BTreeMap<u32, Vec<u32>>,
 }
 
-impl Processes {
-    fn invokes(&mut self, client: u32) -> u32 {
-        // A client starts as the process of its own number.
+impl ProcessPool {
+    fn acquire(&mut self, client: u32) -> u32 {
+        // A client's first process has the client's own number.
         let free = self.free.entry(client).or_insert_with(|| vec![client]);
         free.pop().unwrap_or_else(|| {
             self.next += 1;
@@ -103,8 +106,8 @@ impl Processes {
         })
     }
 
-    fn completes(&mut self, client: u32, process: u32, known: bool) {
-        if known {
+    fn release(&mut self, client: u32, process: u32, is_determinate: bool) {
+        if is_determinate {
             self.free.entry(client).or_default().push(process);
         }
     }

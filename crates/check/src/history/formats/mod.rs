@@ -1,55 +1,56 @@
-//! Histories as text: our JSON lines, events in EDN and JSON, Jepsen's logs, porcupine's operations.
+//! Parsers and writers for history formats: schism's JSON Lines, EDN and JSON events, Jepsen logs and porcupine
+//! operations.
 //!
-//! Readers take bytes and report which line is wrong and why; no input makes them panic. Events of any object are read
-//! into a [`RawHistory`] (`raw`), and `register` makes [`Columns`] of it. Writers return text that other checkers read.
-//! Compression and files are left to the caller.
+//! Parsers take bytes, report errors with a line number and never panic. Events of any data type are parsed into a
+//! [`RawHistory`], which the `register` module converts to [`ColumnarHistory`]. Writers return text that other checkers
+//! can read. Compression and file I/O are left to the caller.
 
 mod edn;
+mod event_order;
 mod events;
-mod initial;
+mod initial_values;
 mod jepsen;
 mod json;
 mod log;
-mod order;
-mod other;
+mod log_filter;
 mod porcupine;
 mod raw;
 mod register;
 
-use super::Columns;
-use super::columns::{LATEST_NS, Label, Labels};
+use super::ColumnarHistory;
+use super::columns::{Label, LabelTable, MAX_TIME_NS};
 use crate::sort::ColdSort;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The formats of histories.
+/// A history file format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
-    /// JSON: our own lines, events, or porcupine's operations.
+pub enum HistoryFormat {
+    /// JSON: schism's JSON Lines, Jepsen-style events or porcupine operations.
     Json,
-    /// Maps in EDN, one event each; also porcupine's key-value text, whose maps have a `:key`.
+    /// EDN, with one map per event. Includes porcupine's key-value format, whose maps have a `:key`.
     Edn,
-    /// Lines such as `INFO jepsen.util - 3 :invoke :write 4`, and Jepsen's `history.txt`.
+    /// Log lines such as `INFO jepsen.util - 3 :invoke :write 4`, or Jepsen's `history.txt`.
     Log,
 }
 
-impl fmt::Display for Format {
+impl fmt::Display for HistoryFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Format::Json => "JSON",
-            Format::Edn => "EDN events",
-            Format::Log => "a Jepsen log",
+            HistoryFormat::Json => "JSON",
+            HistoryFormat::Edn => "EDN events",
+            HistoryFormat::Log => "a Jepsen log",
         })
     }
 }
 
-/// What is wrong with a text, and where.
+/// An error in a history file, with its location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
 pub struct FormatError {
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// What is wrong there.
+    /// A description of the error.
     pub reason: String,
 }
 
@@ -59,107 +60,108 @@ impl FormatError {
     }
 }
 
-/// Detects the format of a history; `None` if it looks like none of them.
-pub fn detect(text: &[u8]) -> Option<Format> {
-    let mut begin = 0;
-    let mut perhaps = None;
+/// Detects the format of a history. Returns `None` if the format is not recognized.
+pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
+    let mut start = 0;
+    let mut fallback = None;
     for line in text.split_inclusive(|byte| *byte == b'\n') {
-        let rest = text[begin..].trim_ascii_start();
-        begin += line.len();
+        let rest = text[start..].trim_ascii_start();
+        start += line.len();
         let line = line.trim_ascii();
         if line.is_empty() || line.starts_with(b";") {
             continue;
         }
         if log::is_event(line) {
-            return Some(Format::Log);
+            return Some(HistoryFormat::Log);
         }
-        // Behind the brackets that may open a history.
+        // Skip the brackets that may enclose a history.
         let first = rest.iter().position(|byte| !byte.is_ascii_whitespace() && !b"[(".contains(byte));
         match first.map(|at| &rest[at..]) {
-            Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => return Some(Format::Json),
-            // A log may begin with the options of the test.
-            Some([b'{' | b'#', ..]) if !events::begin(rest) => perhaps = Some(Format::Edn),
-            Some([b'{' | b'#', ..]) | None => return Some(Format::Edn),
+            Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => return Some(HistoryFormat::Json),
+            // A log may start with a map of test options.
+            Some([b'{' | b'#', ..]) if !events::starts_with_event(rest) => fallback = Some(HistoryFormat::Edn),
+            Some([b'{' | b'#', ..]) | None => return Some(HistoryFormat::Edn),
             Some([b']' | b')' | b';', ..]) if rest.starts_with(b"[") || rest.starts_with(b"(") => {
-                return Some(Format::Edn);
+                return Some(HistoryFormat::Edn);
             }
             _ => {}
         }
     }
-    perhaps
+    fallback
 }
 
-/// What a text contains.
+/// The parsed contents of a history file.
 #[derive(Debug, Clone, PartialEq)]
-#[expect(clippy::large_enum_variant, reason = "there is one for each file")]
-pub enum Content {
-    /// Operations of registers, in a form that has no others.
-    Register(Columns),
-    /// Events; of what, [`RawHistory::into_register`] and others have to say.
+#[expect(clippy::large_enum_variant, reason = "only one value exists per file")]
+pub enum ParsedHistory {
+    /// Register operations, from a format that supports only registers.
+    Register(ColumnarHistory),
+    /// Uninterpreted events, to be converted with [`RawHistory::into_register`] or a model.
     Events(RawHistory),
 }
 
-/// Reads a history in the given format, or in the detected one.
+/// Parses a history in the given format, or detects the format if `format` is `None`.
 ///
 /// # Errors
-/// The first line that is not understood, and why.
-pub fn read_content(text: &[u8], format: Option<Format>) -> Result<Content, FormatError> {
-    let unknown = "this is neither JSON, nor Jepsen's EDN, nor a Jepsen log, nor porcupine's key-value text";
-    // Some editors put a byte order mark before a text.
+/// Returns an error if the input is empty, its format is not recognized, or a line is malformed.
+pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<ParsedHistory, FormatError> {
+    let unknown = "unrecognized format: expected JSON, Jepsen EDN, a Jepsen log or porcupine's key-value format";
+    // Skip the byte order mark that some editors add.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    match format.or_else(|| detect(text)) {
-        Some(Format::Json) => match json::Shape::of(text) {
-            Some(json::Shape::Operations) => json::read(text).map(Content::Register),
-            Some(json::Shape::Porcupine) => porcupine::read(text).map(Content::Register),
-            Some(json::Shape::Events) => events::read(text, true).map(Content::Events),
-            None => Err(FormatError::new(1, "this JSON has neither events nor operations")),
+    match format.or_else(|| detect_format(text)) {
+        Some(HistoryFormat::Json) => match json::JsonSchema::detect(text) {
+            Some(json::JsonSchema::Operations) => json::read(text).map(ParsedHistory::Register),
+            Some(json::JsonSchema::Porcupine) => porcupine::read(text).map(ParsedHistory::Register),
+            Some(json::JsonSchema::Events) => events::read(text, true).map(ParsedHistory::Events),
+            None => Err(FormatError::new(1, "the JSON input contains neither events nor operations")),
         },
-        Some(Format::Edn) => events::read(text, false).map(Content::Events),
-        Some(Format::Log) => log::read(text).map(Content::Events),
+        Some(HistoryFormat::Edn) => events::read(text, false).map(ParsedHistory::Events),
+        Some(HistoryFormat::Log) => log::read(text).map(ParsedHistory::Events),
         None if text.trim_ascii().is_empty() => Err(FormatError::new(1, "the input is empty")),
         None => Err(FormatError::new(1, unknown)),
     }
 }
 
-/// Reads a history of registers in the given format, or in the detected one.
+/// Parses a register history in the given format, or detects the format if `format` is `None`.
 ///
 /// # Errors
-/// The first line that is not understood, and why; also where the operations may be those of another object.
-pub fn read(text: &[u8], format: Option<Format>) -> Result<Columns, FormatError> {
-    match read_content(text, format)? {
-        Content::Register(columns) => Ok(columns),
-        Content::Events(history) => history.into_register(false),
+/// Returns an error if the input cannot be parsed, or if its operations could belong to a model other than a register.
+pub fn parse_register_history(text: &[u8], format: Option<HistoryFormat>) -> Result<ColumnarHistory, FormatError> {
+    match parse_history(text, format)? {
+        ParsedHistory::Register(columns) => Ok(columns),
+        ParsedHistory::Events(history) => history.into_register(false),
     }
 }
 
 pub use edn::Edn;
-pub use initial::{Initial, InitialError};
+pub use initial_values::{InitialValue, InitialValueError};
 pub use jepsen::write as write_jepsen;
 pub use json::write as write_json;
 pub use porcupine::write as write_porcupine;
 pub use raw::{RawHistory, RawOperation};
 
-/// Assigns numbers to values and keys: a small whole number stands for itself, anything else gets a label.
+/// Assigns IDs to values, keys and clients. Small non-negative integers represent themselves, and everything else is
+/// interned.
 #[derive(Debug, Default)]
-struct Names {
+struct Interner {
     values: BTreeMap<Label, u64>,
     keys: BTreeMap<Label, u32>,
     clients: BTreeMap<Label, u32>,
 }
 
-impl Names {
-    /// The number of a value; [`Label::Other`] may spell a number that stands for itself.
+impl Interner {
+    /// Returns the ID of a value. A [`Label::Other`] may hold a number that represents itself.
     fn value(&mut self, label: Label) -> u64 {
-        if let Some(number) = number_of(&label) {
+        if let Some(number) = literal_number(&label) {
             return number;
         }
-        let next = Labels::FIRST + self.values.len() as u64;
+        let next = LabelTable::FIRST_ID + self.values.len() as u64;
         *self.values.entry(label).or_insert(next)
     }
 
-    /// Keys that are numbers below 2^31 stand for themselves; labels count down from the greatest number.
+    /// Returns the ID of a key. Numbers below 2^31 represent themselves, and other IDs count down from `u32::MAX`.
     fn key(&mut self, label: Label) -> u32 {
-        match number_of(&label) {
+        match literal_number(&label) {
             Some(number) if number < 1 << 31 => number as u32,
             _ => {
                 let next = u32::MAX - self.keys.len() as u32;
@@ -168,9 +170,9 @@ impl Names {
         }
     }
 
-    /// Clients that are numbers below 2^31 stand for themselves; names count up from there.
+    /// Returns the ID of a client. Numbers below 2^31 represent themselves, and other IDs count up from 2^31.
     fn client(&mut self, label: Label) -> u32 {
-        match number_of(&label) {
+        match literal_number(&label) {
             Some(number) if number < 1 << 31 => number as u32,
             _ => {
                 let next = (1 << 31) + self.clients.len() as u32;
@@ -179,40 +181,40 @@ impl Names {
         }
     }
 
-    fn into_labels(self) -> Labels {
+    fn into_labels(self) -> LabelTable {
         fn by_number<N: Ord>(numbers: BTreeMap<Label, N>) -> BTreeMap<N, Label> {
             numbers.into_iter().map(|(label, number)| (number, label)).collect()
         }
-        Labels { values: by_number(self.values), keys: by_number(self.keys), clients: by_number(self.clients) }
+        LabelTable { values: by_number(self.values), keys: by_number(self.keys), clients: by_number(self.clients) }
     }
 }
 
-/// The number that a label spells, if it stands for itself. A text never does.
-fn number_of(label: &Label) -> Option<u64> {
+/// Returns the number that `label` holds, if that number represents itself. Strings never do.
+fn literal_number(label: &Label) -> Option<u64> {
     match label {
         Label::Text(_) => None,
-        Label::Other(spelling) => Labels::number(spelling),
+        Label::Other(spelling) => LabelTable::parse_number(spelling),
     }
 }
 
-/// Refuses times that leave no room for arithmetic.
+/// Rejects timestamps that are too large for safe arithmetic.
 fn check_time(line: usize, time_ns: u64) -> Result<u64, FormatError> {
-    if time_ns > LATEST_NS {
-        return Err(FormatError::new(line, format!("the time {time_ns} is more than 146 years of nanoseconds")));
+    if time_ns > MAX_TIME_NS {
+        return Err(FormatError::new(line, format!("timestamp {time_ns} ns exceeds the maximum of 146 years")));
     }
     Ok(time_ns)
 }
 
-/// Sorts operations by invocation, ties by id.
-fn sorted(columns: Columns) -> Columns {
-    let place = |at: usize| (columns.starts[at], columns.ids[at]);
-    if (1..columns.len()).all(|at| place(at - 1) <= place(at)) {
+/// Sorts operations by invocation time and then by ID.
+fn sorted(columns: ColumnarHistory) -> ColumnarHistory {
+    let sort_key = |at: usize| (columns.starts[at], columns.ids[at]);
+    if (1..columns.len()).all(|at| sort_key(at - 1) <= sort_key(at)) {
         return columns;
     }
     let mut order: Vec<usize> = (0..columns.len()).collect();
-    order.cold_sort_by_key(|at| place(*at));
-    let mut sorted: Columns = order.into_iter().map(|at| columns.row(at)).collect();
-    (sorted.labels, sorted.marks) = (columns.labels, columns.marks);
+    order.cold_sort_by_key(|at| sort_key(*at));
+    let mut sorted: ColumnarHistory = order.into_iter().map(|at| columns.row(at)).collect();
+    (sorted.labels, sorted.nemesis_events) = (columns.labels, columns.nemesis_events);
     sorted
 }
 

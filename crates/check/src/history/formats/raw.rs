@@ -1,93 +1,93 @@
-//! What a history says before anybody asks what was tested: operations as requests and answers, whose values are EDN.
+//! Model-independent histories, whose operations have EDN arguments and results.
 //!
-//! Every form that lists events is read into this by one layer, which pairs invocations with completions. What the
-//! operations mean is for others to say: `register` makes them those of a register.
+//! All event-based formats share this layer, which pairs invocations with completions. Other modules interpret the
+//! operations; for example, `register` converts them to register operations.
 
 use super::edn::Edn;
-use super::{FormatError, Names, check_time};
-use crate::history::columns::{Ending, Label, Mark, NEVER_NS};
+use super::{FormatError, Interner, check_time};
+use crate::history::columns::{CompletionType, Label, NEVER_NS, NemesisEvent};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A history whose operations nobody has interpreted.
+/// A parsed history whose operations have not been interpreted by a model.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RawHistory {
-    /// All operations of clients, in order of invocation.
+    /// The client operations, in order of invocation.
     pub operations: Vec<RawOperation>,
-    /// What the nemesis did.
-    pub marks: Vec<Mark>,
-    /// The names of processes that are not numbers below 2^31, by the number that stands for them.
+    /// The nemesis actions.
+    pub nemesis_events: Vec<NemesisEvent>,
+    /// The names of processes that are not numbers below 2^31, by process ID.
     pub processes: BTreeMap<u32, Label>,
-    /// Whether an `inc` without an amount was answered a number, which is the sum then.
-    pub tells_sums: bool,
-    /// Whether the text is a single line, so that the `line` of an operation is the number of its event.
+    /// Whether an `inc` without an amount returned a number, which is then the counter's new total.
+    pub returns_totals: bool,
+    /// Whether the input is a single line, in which case an operation's `line` is its event number.
     pub is_one_line: bool,
 }
 
 impl RawHistory {
-    /// What the `line` of an operation counts: lines, or events.
-    pub fn unit(&self) -> &'static str {
+    /// Returns the unit of [`RawOperation::line`]: `"line"` or `"event"`.
+    pub fn location_unit(&self) -> &'static str {
         if self.is_one_line { "event" } else { "line" }
     }
 
-    /// An error about an operation, at its line in the text.
-    pub fn located(&self, error: FormatError) -> FormatError {
-        located(error, self.is_one_line)
+    /// Converts the location of an error about an operation to a location in the input.
+    pub fn locate_error(&self, error: FormatError) -> FormatError {
+        locate_error(error, self.is_one_line)
     }
 }
 
-pub(super) fn located(error: FormatError, is_one_line: bool) -> FormatError {
+pub(super) fn locate_error(error: FormatError, is_one_line: bool) -> FormatError {
     match is_one_line {
         true => FormatError::new(1, format!("event {}: {}", error.line, error.reason)),
         false => error,
     }
 }
 
-/// One operation, from its invocation to its completion.
+/// An uninterpreted operation: an invocation paired with its completion.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RawOperation {
-    /// The line of its invocation, from 1; see [`RawHistory::unit`].
+    /// The line of the invocation, starting at 1. See [`RawHistory::location_unit`].
     pub line: usize,
-    /// The process that ran it.
+    /// The process that invoked the operation.
     pub process: u32,
-    /// What it is called, without a colon: `enqueue`. Events that do not say it are transactions, `txn`.
+    /// The operation name (Jepsen's `:f`) without the colon, such as `enqueue`. Defaults to `txn`.
     pub f: Arc<str>,
-    /// The key, where events name one, or where every value is a pair of key and value, as Jepsen writes those of
-    /// independent keys. It is no part of the values then.
+    /// The key, if events have a key field or every value is a `[key value]` pair, as with Jepsen's independent keys.
+    /// The key is removed from the values.
     pub key: Option<Edn>,
     /// The value of the invocation.
-    pub asked: Edn,
-    /// The value of the completion; nil if there is none.
-    pub told: Edn,
-    /// How it ended; unknown if it never completed.
-    pub ending: Ending,
-    /// When it was invoked, in nanoseconds.
+    pub argument: Edn,
+    /// The value of the completion, or nil if there is none.
+    pub result: Edn,
+    /// The completion type. `Info` if the operation never completed.
+    pub completion: CompletionType,
+    /// The invocation time, in nanoseconds.
     pub start_ns: u64,
-    /// When it completed, in nanoseconds; [`NEVER_NS`] if its outcome is unknown.
+    /// The completion time in nanoseconds, or [`NEVER_NS`] if the outcome is indeterminate.
     pub end_ns: u64,
 }
 
 impl RawOperation {
-    /// What an update was given. A client may choose the value itself, and only the answer tells it.
-    pub(crate) fn given(&self) -> &Edn {
-        if self.asked == Edn::Nil { &self.told } else { &self.asked }
+    /// Returns the value of an update. If the client chose the value itself, only the completion reports it.
+    pub(crate) fn update_value(&self) -> &Edn {
+        if self.argument == Edn::Nil { &self.result } else { &self.argument }
     }
 
-    /// Whether the request is a transaction with a step of this name, such as `[[:append :x 1]]`.
-    pub(crate) fn has_step(&self, name: &str) -> bool {
+    /// Returns `true` if this is a transaction with a micro-operation of the given name, such as `[[:append :x 1]]`.
+    pub(crate) fn has_micro_op(&self, name: &str) -> bool {
         let is_step =
             |step: &Edn| matches!(step, Edn::Vector(parts) if parts.first().and_then(Edn::name) == Some(name));
-        matches!(&self.asked, Edn::Vector(steps) if steps.iter().any(is_step))
+        matches!(&self.argument, Edn::Vector(steps) if steps.iter().any(is_step))
     }
 
-    /// An error if the operation belongs to a well-known workload that no model here checks.
+    /// Returns an error if the operation belongs to a well-known workload that no built-in model supports.
     fn unsupported(&self) -> Option<FormatError> {
         let reason = match &*self.f {
-            "txn" if self.has_step("w") => {
+            "txn" if self.has_micro_op("w") => {
                 "transactions on registers (rw-register) are not supported: check them with Elle (github.com/jepsen-io/elle)"
             }
-            "txn" | "send" | "poll" if self.has_step("send") || self.has_step("poll") => {
+            "txn" | "send" | "poll" if self.has_micro_op("send") || self.has_micro_op("poll") => {
                 "the kafka workload is not supported: check it with Maelstrom (github.com/jepsen-io/maelstrom)"
             }
             _ => return None,
@@ -95,212 +95,222 @@ impl RawOperation {
         Some(FormatError::new(self.line, reason))
     }
 
-    /// Whether an update was answered false, which may mean that it did not happen.
+    /// Returns `true` if an update completed with `:ok` and the value false, which may mean that it did not take
+    /// effect.
     fn is_denied(&self) -> bool {
-        if self.told != Edn::Flag(false) || self.ending != Ending::Ok || self.asked == self.told {
+        if self.result != Edn::Bool(false) || self.completion != CompletionType::Ok || self.argument == self.result {
             return false;
         }
-        // A client may choose false itself.
-        matches!(&*self.f, "acquire" | "release") || GIVING.contains(&&*self.f) && self.asked != Edn::Nil
+        // A client may have chosen false as the value.
+        matches!(&*self.f, "acquire" | "release") || UPDATE_OPS.contains(&&*self.f) && self.argument != Edn::Nil
     }
 }
 
-/// What an event reports of its process.
+/// The `:type` of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum EventType {
     Invoke,
     Ok,
     Fail,
     Info,
 }
 
-impl Kind {
-    /// Reads `invoke`, `ok`, `fail` or `info`.
-    pub(crate) fn parse(text: &str) -> Option<Kind> {
+impl EventType {
+    /// Parses `invoke`, `ok`, `fail` or `info`.
+    pub(crate) fn parse(text: &str) -> Option<EventType> {
         match text.strip_prefix(':').unwrap_or(text) {
-            "invoke" => Some(Kind::Invoke),
-            "ok" => Some(Kind::Ok),
-            "fail" => Some(Kind::Fail),
-            "info" => Some(Kind::Info),
+            "invoke" => Some(EventType::Invoke),
+            "ok" => Some(EventType::Ok),
+            "fail" => Some(EventType::Fail),
+            "info" => Some(EventType::Info),
             _ => None,
         }
     }
 }
 
-/// A process invokes or completes an operation.
-pub(super) struct Event<'a> {
+/// The invocation or completion of an operation by a process.
+pub(super) struct RawEvent<'a> {
     pub line: usize,
-    /// Any value; `:nemesis` is the nemesis, and everything else a client.
+    /// The process. Any value other than `:nemesis` identifies a client.
     pub process: Edn,
-    pub kind: Kind,
+    pub kind: EventType,
     pub f: Cow<'a, str>,
     pub key: Option<Edn>,
-    /// `None` if the event does not say it, which is not the same as nil.
+    /// The value, or `None` if the field is missing, which is distinct from nil.
     pub value: Option<Edn>,
     pub time_ns: Option<u64>,
 }
 
-impl Event<'_> {
+impl RawEvent<'_> {
     pub(crate) fn is_nemesis(&self) -> bool {
         self.process.keyword() == Some("nemesis")
     }
 
-    /// `:timed-out` in place of a value, perhaps behind a key, is no answer, whatever the type.
-    fn understood(self) -> Self {
-        let said = match &self.value {
+    /// Treats a completion whose value is `:timed-out`, possibly after a key, as indeterminate regardless of its type.
+    fn normalize_timeout(self) -> Self {
+        let payload = match &self.value {
             Some(Edn::Vector(pair)) if pair.len() == 2 => Some(&pair[1]),
             value => value.as_ref(),
         };
-        let is_timed_out = self.kind != Kind::Invoke && said.is_some_and(|said| said.keyword() == Some("timed-out"));
-        if is_timed_out { Event { kind: Kind::Info, value: Some(Edn::Nil), ..self } } else { self }
+        let is_timed_out =
+            self.kind != EventType::Invoke && payload.is_some_and(|payload| payload.keyword() == Some("timed-out"));
+        if is_timed_out { RawEvent { kind: EventType::Info, value: Some(Edn::Nil), ..self } } else { self }
     }
 }
 
-/// Operations whose answer is a value.
-const ASKING: [&str; 6] = ["read", "get", "r", "dequeue", "drain", "txn"];
-/// Operations that somebody must give a value.
-const GIVING: [&str; 10] =
+/// Operations whose completion must have a value.
+const QUERY_OPS: [&str; 6] = ["read", "get", "r", "dequeue", "drain", "txn"];
+/// Operations whose invocation or completion must have a value.
+const UPDATE_OPS: [&str; 10] =
     ["write", "put", "w", "cas", "compare-and-set", "append", "add", "enqueue", "transfer", "txn"];
 
-/// Pairs invocations with completions. Events come in the order in which they happened, and get strictly increasing
-/// times, so that this order is kept whatever the clock says.
+/// Pairs invocations with completions.
+///
+/// Events must arrive in the order in which they happened. They are assigned strictly increasing times, which preserves
+/// that order regardless of their timestamps.
 #[derive(Default)]
-pub(super) struct Pairing {
+pub(super) struct HistoryBuilder {
     history: RawHistory,
-    processes: Names,
-    /// The operations under way, by process.
-    open: BTreeMap<u32, usize>,
-    /// The operations that were given no value yet.
-    unvalued: BTreeSet<usize>,
-    /// What the nemesis has begun: its next event of this name says that it is done.
-    begun: Option<Arc<str>>,
+    processes: Interner,
+    /// The index of each process's pending operation.
+    pending: BTreeMap<u32, usize>,
+    /// The updates that have no value yet.
+    missing_values: BTreeSet<usize>,
+    /// The nemesis action in progress. The next nemesis event with the same name completes it.
+    pending_nemesis: Option<Arc<str>>,
     names: Vec<Arc<str>>,
     last_ns: Option<u64>,
 }
 
-impl Pairing {
-    /// For the events of a text; see [`RawHistory::is_one_line`].
-    pub(crate) fn of_text(is_one_line: bool) -> Pairing {
-        Pairing { history: RawHistory { is_one_line, ..RawHistory::default() }, ..Pairing::default() }
+impl HistoryBuilder {
+    /// Creates a builder. See [`RawHistory::is_one_line`].
+    pub(crate) fn new(is_one_line: bool) -> HistoryBuilder {
+        HistoryBuilder { history: RawHistory { is_one_line, ..RawHistory::default() }, ..HistoryBuilder::default() }
     }
 
-    /// Takes the next event.
-    pub(crate) fn event(&mut self, event: Event<'_>) -> Result<(), FormatError> {
-        let (is_nemesis, unit) = (event.is_nemesis(), self.history.unit());
-        let Event { line, process, kind, f, key, value, time_ns } = event.understood();
-        let wrong = |reason: String| Err(FormatError::new(line, reason));
+    /// Adds the next event.
+    pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
+        let (is_nemesis, unit) = (event.is_nemesis(), self.history.location_unit());
+        let RawEvent { line, process, kind, f, key, value, time_ns } = event.normalize_timeout();
+        let invalid = |reason: String| Err(FormatError::new(line, reason));
         let after = self.last_ns.map_or(0, |last| last + 1);
         let now_ns = check_time(line, time_ns.map_or(after, |time| time.max(after)))?;
-        let f = self.name(&f);
+        let f = self.intern(&f);
         if is_nemesis {
-            self.mark(f, &value.unwrap_or_default(), now_ns);
+            self.push_nemesis(f, &value.unwrap_or_default(), now_ns);
             return Ok(());
         }
-        if kind == Kind::Ok && value.is_none() && ASKING.contains(&&*f) {
-            return wrong(format!("this answer to a {f} has no value, not even nil"));
+        if kind == EventType::Ok && value.is_none() && QUERY_OPS.contains(&&*f) {
+            return invalid(format!("the completion of this {f} has no value; use nil for an absent value"));
         }
         self.last_ns = Some(now_ns);
-        let named = process.clone();
+        let process_name = process.clone();
         let process = match process {
             Edn::Integer(number @ 0..0x8000_0000) => number as u32,
-            other => self.processes.client(other.label()),
+            other => self.processes.client(other.to_label()),
         };
-        let open = self.open.remove(&process);
+        let open = self.pending.remove(&process);
         let at = open.unwrap_or(self.history.operations.len());
-        let value = self.valued(at, value, open.is_none() && GIVING.contains(&&*f));
-        let under_way = open.map(|at| &mut self.history.operations[at]);
-        match (kind, under_way) {
-            (Kind::Invoke, None) => {
-                let (asked, told, ending, start_ns, end_ns) = (value, Edn::Nil, Ending::Info, now_ns, NEVER_NS);
-                self.open.insert(process, at);
-                let operation = RawOperation { line, process, f, key, asked, told, ending, start_ns, end_ns };
+        let value = self.track_value(at, value, open.is_none() && UPDATE_OPS.contains(&&*f));
+        let pending = open.map(|at| &mut self.history.operations[at]);
+        match (kind, pending) {
+            (EventType::Invoke, None) => {
+                let (argument, result, completion, start_ns, end_ns) =
+                    (value, Edn::Nil, CompletionType::Info, now_ns, NEVER_NS);
+                self.pending.insert(process, at);
+                let operation = RawOperation { line, process, f, key, argument, result, completion, start_ns, end_ns };
                 self.history.operations.push(operation);
             }
-            (Kind::Invoke, Some(open)) => {
-                return wrong(format!(
-                    "process {} invokes while its operation of {unit} {} is under way",
-                    named.spelt(),
+            (EventType::Invoke, Some(open)) => {
+                return invalid(format!(
+                    "process {} invokes an operation while its operation at {unit} {} is still pending",
+                    process_name.to_edn_string(),
                     open.line
                 ));
             }
             (_, None) => {
-                return wrong(format!(
-                    "process {} completes an operation that it did not invoke: a part of the history is missing",
-                    named.spelt()
+                return invalid(format!(
+                    "process {} completes an operation that it did not invoke; part of the history is missing",
+                    process_name.to_edn_string()
                 ));
             }
             (_, Some(open)) if open.f != f => {
-                return wrong(format!(
-                    "process {} completes :{f}, but invoked :{} in {unit} {}",
-                    named.spelt(),
+                return invalid(format!(
+                    "process {} completes :{f}, but invoked :{} at {unit} {}",
+                    process_name.to_edn_string(),
                     open.f,
                     open.line
                 ));
             }
             (_, Some(open)) if key.is_some() && open.key != key => {
-                return wrong(format!(
-                    "process {} completes on another key than it invoked in {unit} {}",
-                    named.spelt(),
+                return invalid(format!(
+                    "process {} completes on a different key than it invoked at {unit} {}",
+                    process_name.to_edn_string(),
                     open.line
                 ));
             }
             (_, Some(open)) => {
-                open.told = value;
-                (open.ending, open.end_ns) = match kind {
-                    Kind::Ok => (Ending::Ok, now_ns),
-                    Kind::Fail => (Ending::Fail, now_ns),
-                    Kind::Info | Kind::Invoke => (Ending::Info, NEVER_NS),
+                open.result = value;
+                (open.completion, open.end_ns) = match kind {
+                    EventType::Ok => (CompletionType::Ok, now_ns),
+                    EventType::Fail => (CompletionType::Fail, now_ns),
+                    EventType::Info | EventType::Invoke => (CompletionType::Info, NEVER_NS),
                 };
             }
         }
         Ok(())
     }
 
-    /// The value that an event gives the operation at `at`. If there is none, a later event `must` give one.
-    fn valued(&mut self, at: usize, value: Option<Edn>, must: bool) -> Edn {
+    /// Returns the value that an event gives operation `at`. If it is missing and `is_required` is set, a later event
+    /// must supply it.
+    fn track_value(&mut self, at: usize, value: Option<Edn>, is_required: bool) -> Edn {
         if value.is_some() {
-            self.unvalued.remove(&at);
-        } else if must {
-            self.unvalued.insert(at);
+            self.missing_values.remove(&at);
+        } else if is_required {
+            self.missing_values.insert(at);
         }
         value.unwrap_or_default()
     }
 
-    /// Whether some event so far was one of this name.
-    pub(crate) fn knows(&self, f: &str) -> bool {
-        ASKING.contains(&f) || GIVING.contains(&f) || self.names.iter().any(|known| **known == *f)
+    /// Returns `true` if `f` is a well-known operation name or has occurred in an earlier event.
+    pub(crate) fn is_known_op(&self, f: &str) -> bool {
+        QUERY_OPS.contains(&f) || UPDATE_OPS.contains(&f) || self.names.iter().any(|known| **known == *f)
     }
 
-    /// All operations; those still under way have unknown outcomes.
+    /// Returns the history. Operations that are still pending are indeterminate.
     pub(crate) fn finish(mut self) -> Result<RawHistory, FormatError> {
         if let Some(error) = self.history.operations.iter().find_map(RawOperation::unsupported) {
             return Err(error);
         }
-        if let Some(at) = self.unvalued.first() {
+        if let Some(at) = self.missing_values.first() {
             let RawOperation { line, f, .. } = &self.history.operations[*at];
-            return Err(FormatError::new(*line, format!("nothing says what this {f} is given: it has no value")));
+            return Err(FormatError::new(
+                *line,
+                format!("this {f} has no value in either its invocation or its completion"),
+            ));
         }
         self.history.processes = self.processes.into_labels().clients;
-        let unit = self.history.unit();
+        let unit = self.history.location_unit();
         separate_keys(&mut self.history.operations, unit)?;
         if self.names.iter().any(|name| ALIASES.iter().any(|(alias, _)| **name == **alias)) {
             let is_sum = |inc: &RawOperation| {
-                inc.f.starts_with("inc") && inc.asked == Edn::Nil && matches!(inc.told, Edn::Integer(_))
+                inc.f.starts_with("inc") && inc.argument == Edn::Nil && matches!(inc.result, Edn::Integer(_))
             };
-            self.history.tells_sums = self.history.operations.iter().any(is_sum);
-            self.history.operations.iter_mut().for_each(rename);
+            self.history.returns_totals = self.history.operations.iter().any(is_sum);
+            self.history.operations.iter_mut().for_each(canonicalize);
         }
         if let Some(RawOperation { line, f, .. }) = self.history.operations.iter().find(|update| update.is_denied()) {
             let reason = format!(
-                "this {f} was answered false, with :ok. If it did not happen its type is :fail, and if it did leave the false out"
+                "this {f} completed with :ok and the value false; use :fail if it did not take effect, or remove \
+                 the false if it did"
             );
             return Err(FormatError::new(*line, reason));
         }
         Ok(self.history)
     }
 
-    /// One copy of each name.
-    fn name(&mut self, f: &str) -> Arc<str> {
+    /// Interns an operation name.
+    fn intern(&mut self, f: &str) -> Arc<str> {
         if let Some(known) = self.names.iter().find(|known| ***known == *f) {
             return known.clone();
         }
@@ -308,22 +318,22 @@ impl Pairing {
         self.names[self.names.len() - 1].clone()
     }
 
-    /// A nemesis completes what it does with a second event of the same name.
-    fn mark(&mut self, f: Arc<str>, value: &Edn, at_ns: u64) {
-        if self.begun.take().is_some_and(|begun| begun == f) {
+    /// Records a nemesis event. A second event with the same name completes the action.
+    fn push_nemesis(&mut self, f: Arc<str>, value: &Edn, at_ns: u64) {
+        if self.pending_nemesis.take().is_some_and(|pending| pending == f) {
             return;
         }
-        let what = match value {
+        let name = match value {
             Edn::Nil => f.to_string(),
             value if value.is_collection() => f.to_string(),
-            value => format!("{f} {}", value.spelt()),
+            value => format!("{f} {}", value.to_edn_string()),
         };
-        self.begun = Some(f);
-        self.history.marks.push(Mark { at_ns, what });
+        self.pending_nemesis = Some(f);
+        self.history.nemesis_events.push(NemesisEvent { at_ns, name });
     }
 }
 
-/// Other names of operations, and those by which they are known here.
+/// Aliases of operation names, each with its canonical name.
 const ALIASES: [(&str, &str); 7] = [
     ("lock", "acquire"),
     ("unlock", "release"),
@@ -334,74 +344,80 @@ const ALIASES: [(&str, &str); 7] = [
     ("decrement", "add"),
 ];
 
-/// Gives an operation the name by which it is known. `inc` adds 1 unless it says how much, and `dec` the negative of that.
-fn rename(operation: &mut RawOperation) {
+/// Replaces an alias with its canonical name. `inc` adds its argument (1 by default) and `dec` subtracts it.
+fn canonicalize(operation: &mut RawOperation) {
     let Some((alias, name)) = ALIASES.iter().find(|(alias, _)| *operation.f == **alias) else { return };
     if *name == "add" && *alias != "broadcast" {
         let sign = if alias.starts_with("dec") { -1 } else { 1 };
-        let amount = match &operation.asked {
+        let amount = match &operation.argument {
             Edn::Nil => Edn::Integer(sign),
             Edn::Integer(amount) => Edn::Integer(amount.saturating_mul(sign)),
             other => other.clone(),
         };
-        // An answer that only repeats the request goes on doing so.
-        if operation.told == operation.asked && operation.asked != Edn::Nil {
-            operation.told = amount.clone();
+        // Keep a result that echoes the argument in sync with it.
+        if operation.result == operation.argument && operation.argument != Edn::Nil {
+            operation.result = amount.clone();
         }
-        operation.asked = amount;
+        operation.argument = amount;
     }
     operation.f = Arc::from(*name);
 }
 
-/// Takes the keys off the values if every operation has one: `[7 nil]` is a read of key 7. The value of a cas is a pair in
-/// any case, so there the second must be one as well.
+/// Splits the keys off the values if every operation has one. For example, `[7 nil]` is a read of key 7.
+///
+/// The value of a cas is always a pair, so it has a key only if its second element is also a pair.
 fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), FormatError> {
-    // `[[:row 3] nil]` asks for a key that is a vector; the steps of a transaction look like it.
-    let asks_vector = |operation: &RawOperation| {
-        let is_open = matches!(&operation.asked, Edn::Vector(pair) if matches!(pair[..], [Edn::Vector(_), Edn::Nil]));
+    // `[[:row 3] nil]` queries a key that is a vector. A transaction's micro-operations look similar.
+    let has_vector_key = |operation: &RawOperation| {
+        let is_open =
+            matches!(&operation.argument, Edn::Vector(pair) if matches!(pair[..], [Edn::Vector(_), Edn::Nil]));
         is_open
             && &*operation.f != "txn"
-            && (ASKING.contains(&&*operation.f) || ["acquire", "lock"].contains(&&*operation.f))
+            && (QUERY_OPS.contains(&&*operation.f) || ["acquire", "lock"].contains(&&*operation.f))
     };
-    let has_vectors = operations.iter().any(asks_vector);
+    let has_vectors = operations.iter().any(has_vector_key);
     let is_key = |value: &Edn| match value {
         Edn::Vector(_) => has_vectors,
         value => !value.is_collection() && *value != Edn::Nil,
     };
-    let keyed = |operation: &RawOperation| match &operation.asked {
+    let keyed = |operation: &RawOperation| match &operation.argument {
         Edn::Vector(pair) if pair.len() == 2 && is_key(&pair[0]) && operation.key.is_none() => {
             !matches!(&*operation.f, "cas" | "compare-and-set") || matches!(pair[1], Edn::Vector(_))
         }
         _ => false,
     };
-    if let Some(plain) = operations.iter().find(|operation| !keyed(operation)) {
-        // Nobody asks like this who has no keys.
-        let asks = |operation: &&RawOperation| {
-            let is_open = matches!(&operation.asked, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
-            is_open && keyed(operation) && ASKING.contains(&&*operation.f)
+    if let Some(unkeyed) = operations.iter().find(|operation| !keyed(operation)) {
+        // A query of the form `[key nil]` occurs only in histories with keys.
+        let is_keyed_query = |operation: &&RawOperation| {
+            let is_open = matches!(&operation.argument, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
+            is_open && keyed(operation) && QUERY_OPS.contains(&&*operation.f)
         };
-        let Some(other) = operations.iter().find(asks) else { return Ok(()) };
+        let Some(other) = operations.iter().find(is_keyed_query) else { return Ok(()) };
         let reason = format!(
-            "this {} has no key, and the {} of {unit} {} has one: {}; give every operation its key, or leave out those without",
-            plain.f,
+            "this {} has no key, but the {} at {unit} {} has one: {}; give every operation a key, or remove \
+             those without one",
+            unkeyed.f,
             other.f,
             other.line,
-            other.asked.spelt()
+            other.argument.to_edn_string()
         );
-        return Err(FormatError::new(plain.line, reason));
+        return Err(FormatError::new(unkeyed.line, reason));
     }
     for operation in operations {
-        let Edn::Vector(asked) = std::mem::take(&mut operation.asked) else { continue };
-        let mut asked = asked.into_iter();
-        operation.key = asked.next();
-        operation.asked = asked.next().unwrap_or_default();
-        match &mut operation.told {
+        let Edn::Vector(argument) = std::mem::take(&mut operation.argument) else { continue };
+        let mut argument = argument.into_iter();
+        operation.key = argument.next();
+        operation.argument = argument.next().unwrap_or_default();
+        match &mut operation.result {
             Edn::Vector(pair) if pair.len() == 2 && Some(&pair[0]) == operation.key.as_ref() => {
-                operation.told = pair.swap_remove(1);
+                operation.result = pair.swap_remove(1);
             }
-            Edn::Vector(pair) if pair.len() == 2 && is_key(&pair[0]) && operation.ending == Ending::Ok => {
-                let (line, key) = (operation.line, pair[0].spelt());
-                return Err(FormatError::new(line, format!("what is invoked here completes on another key, {key}")));
+            Edn::Vector(pair) if pair.len() == 2 && is_key(&pair[0]) && operation.completion == CompletionType::Ok => {
+                let (line, key) = (operation.line, pair[0].to_edn_string());
+                return Err(FormatError::new(
+                    line,
+                    format!("the operation invoked here completes on a different key, {key}"),
+                ));
             }
             _ => {}
         }

@@ -1,50 +1,50 @@
-//! Operations of a register, or of many: what a [`RawHistory`] means if that is what was tested.
+//! Interprets a [`RawHistory`] as operations on one or more registers.
 //!
-//! Other objects are read and written as well, and their operations may be called the same. So a history is taken for
-//! that of a register only if nothing speaks against it: it writes, values are no collections, and a write answers with
-//! nothing but what was written. Whoever knows that it is one can say so (`is_certain`).
+//! Other data types also have reads and writes, often under the same names. A history is therefore assumed to be a
+//! register history only if nothing suggests otherwise: it contains writes, no value is a collection, and writes only
+//! echo their argument. Callers can skip this heuristic with `is_certain`.
 
 use super::edn::Edn;
-use super::raw::{RawHistory, RawOperation, located};
-use super::{FormatError, Names};
-use crate::history::Columns;
-use crate::history::columns::{Call, Ending, Labels, Row};
+use super::raw::{RawHistory, RawOperation, locate_error};
+use super::{FormatError, Interner};
+use crate::history::ColumnarHistory;
+use crate::history::columns::{CompletionType, LabelTable, OperationRow, RegisterCall};
 
 impl RawHistory {
-    /// The operations as those of registers, one for each key. Unless it `is_certain` that they are, they may not leave a
-    /// doubt.
+    /// Converts the operations to register operations, with one register per key.
     ///
     /// # Errors
-    /// The first operation that is not one of a register, or may be one of another object, and why.
-    pub fn into_register(self, is_certain: bool) -> Result<Columns, FormatError> {
+    /// Returns an error if an operation is not a valid register operation. If `is_certain` is false, also returns an
+    /// error for operations that could belong to another model.
+    pub fn into_register(self, is_certain: bool) -> Result<ColumnarHistory, FormatError> {
         let is_one_line = self.is_one_line;
-        self.columns(is_certain).map_err(|error| located(error, is_one_line))
+        self.into_columns(is_certain).map_err(|error| locate_error(error, is_one_line))
     }
 
-    fn columns(self, is_certain: bool) -> Result<Columns, FormatError> {
-        if !is_certain && let Some(reason) = reason(&self) {
+    fn into_columns(self, is_certain: bool) -> Result<ColumnarHistory, FormatError> {
+        if !is_certain && let Some(reason) = find_ambiguity(&self) {
             return Err(reason);
         }
-        if let Some(error) = unsaid(&self.operations) {
+        if let Some(error) = find_write_of_unknown_value(&self.operations) {
             return Err(error);
         }
-        let mut names = Names::default();
-        let mut columns = Columns::with_capacity(self.operations.len());
+        let mut names = Interner::default();
+        let mut columns = ColumnarHistory::with_capacity(self.operations.len());
         for (at, operation) in self.operations.into_iter().enumerate() {
             let line = operation.line;
-            let wrong = |reason: String| FormatError::new(line, reason);
-            let id = u32::try_from(at).map_err(|_| wrong("more than 2^32 operations".to_owned()))?;
-            columns.push(row(id, &operation, &mut names).map_err(wrong)?);
+            let invalid = |reason: String| FormatError::new(line, reason);
+            let id = u32::try_from(at).map_err(|_| invalid("more than 2^32 operations".to_owned()))?;
+            columns.push(to_row(id, &operation, &mut names).map_err(invalid)?);
         }
-        columns.labels = Labels { clients: self.processes, ..names.into_labels() };
-        columns.marks = self.marks;
+        columns.labels = LabelTable { clients: self.processes, ..names.into_labels() };
+        columns.nemesis_events = self.nemesis_events;
         Ok(columns)
     }
 }
 
-/// What an operation does to a register.
+/// The kind of a register operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verb {
+enum RegisterOpKind {
     Read,
     Write,
     Cas,
@@ -52,80 +52,94 @@ enum Verb {
     Delete,
 }
 
-impl Verb {
-    fn parse(f: &str) -> Option<Verb> {
+impl RegisterOpKind {
+    fn parse(f: &str) -> Option<RegisterOpKind> {
         Some(match f {
-            "read" | "get" | "r" => Verb::Read,
-            "write" | "put" | "w" => Verb::Write,
-            "cas" | "compare-and-set" => Verb::Cas,
-            "append" => Verb::Append,
-            "delete" | "del" | "remove" => Verb::Delete,
+            "read" | "get" | "r" => RegisterOpKind::Read,
+            "write" | "put" | "w" => RegisterOpKind::Write,
+            "cas" | "compare-and-set" => RegisterOpKind::Cas,
+            "append" => RegisterOpKind::Append,
+            "delete" | "del" | "remove" => RegisterOpKind::Delete,
             _ => return None,
         })
     }
 }
 
-fn row(id: u32, operation: &RawOperation, names: &mut Names) -> Result<Row, String> {
-    let RawOperation { process, mut ending, start_ns, end_ns, ref f, ref key, ref told, .. } = *operation;
-    let verb = Verb::parse(f).ok_or_else(|| unknown(f))?;
+fn to_row(id: u32, operation: &RawOperation, names: &mut Interner) -> Result<OperationRow, String> {
+    let RawOperation { process, mut completion, start_ns, end_ns, ref f, ref key, ref result, .. } = *operation;
+    let kind = RegisterOpKind::parse(f).ok_or_else(|| unknown_op_message(f))?;
     let mut number = |value: &Edn| match value {
         Edn::Nil => None,
         Edn::Integer(number @ 0..) => Some(*number as u64),
-        value => Some(names.value(value.label())),
+        value => Some(names.value(value.to_label())),
     };
-    let request = operation.given();
-    let call = match verb {
-        Verb::Read if ending == Ending::Ok => Call::Get(number(told)),
-        Verb::Read => Call::Get(None),
-        Verb::Write => number(request).map_or(Call::Delete, Call::Put),
-        Verb::Append if !matches!(request, Edn::Nil | Edn::Text(_)) => {
-            return Err("what is appended to a register is a text".to_owned());
+    let request = operation.update_value();
+    let call = match kind {
+        RegisterOpKind::Read if completion == CompletionType::Ok => RegisterCall::Get(number(result)),
+        RegisterOpKind::Read => RegisterCall::Get(None),
+        RegisterOpKind::Write => number(request).map_or(RegisterCall::Delete, RegisterCall::Put),
+        RegisterOpKind::Append if !matches!(request, Edn::Nil | Edn::Text(_)) => {
+            return Err("a value appended to a register must be a string".to_owned());
         }
-        // Nothing changes by it.
-        Verb::Append if *request == Edn::Nil => {
-            ending = Ending::Fail;
-            Call::Get(None)
+        // Appending nil has no effect.
+        RegisterOpKind::Append if *request == Edn::Nil => {
+            completion = CompletionType::Fail;
+            RegisterCall::Get(None)
         }
-        Verb::Append => number(request).map_or(Call::Get(None), Call::Append),
-        Verb::Delete => Call::Delete,
-        Verb::Cas => {
-            let Edn::Vector(pair) = request else { return Err(no_pair(request)) };
-            let [expected, new] = &pair[..] else { return Err(no_pair(request)) };
+        RegisterOpKind::Append => number(request).map_or(RegisterCall::Get(None), RegisterCall::Append),
+        RegisterOpKind::Delete => RegisterCall::Delete,
+        RegisterOpKind::Cas => {
+            let Edn::Vector(pair) = request else { return Err(invalid_cas_message(request)) };
+            let [expected, new] = &pair[..] else { return Err(invalid_cas_message(request)) };
             let (expected, new) = (number(expected), number(new).ok_or("a cas to nil is not supported")?);
-            Call::Cas { expected, new }
+            RegisterCall::Cas { expected, new }
         }
     };
     let key = match key {
         None => 0,
         Some(Edn::Integer(key @ 0..0x8000_0000)) => *key as u32,
-        Some(key) => names.key(key.label()),
+        Some(key) => names.key(key.to_label()),
     };
-    Ok(Row { id, client: process, key, call, start_ns, end_ns, ending })
+    Ok(OperationRow { id, client: process, key, call, start_ns, end_ns, completion })
 }
 
-fn no_pair(value: &Edn) -> String {
+fn invalid_cas_message(value: &Edn) -> String {
     let example = match value {
         Edn::Vector(values) if values.len() == 3 => {
-            format!("here [{} [{} {}]]", values[0].spelt(), values[1].spelt(), values[2].spelt())
+            format!(
+                "here [{} [{} {}]]",
+                values[0].to_edn_string(),
+                values[1].to_edn_string(),
+                values[2].to_edn_string()
+            )
         }
         _ => "for example [7 [nil 3]]".to_owned(),
     };
-    format!("the value of a cas is [old new], or with a key [key [old new]], {example}, and not {}", shortened(value))
+    format!(
+        "expected the value of a cas to be [old new], or [key [old new]] with a key ({example}), found {}",
+        abbreviate(value)
+    )
 }
 
-/// A write of which nobody knows what it wrote: its client chose the value, as others did here, and got no answer. Where nobody
-/// chooses, a write of nil is a delete.
-fn unsaid(operations: &[RawOperation]) -> Option<FormatError> {
-    let mut silent =
-        operations.iter().filter(|write| write.asked == Edn::Nil && Verb::parse(&write.f) == Some(Verb::Write));
-    let is_chosen = |write: &RawOperation| write.ending == Ending::Ok && !matches!(write.told, Edn::Nil | Edn::Flag(_));
-    silent.clone().find(|write| is_chosen(write))?;
-    let lost = silent.find(|write| write.ending == Ending::Info && write.told == Edn::Nil)?;
-    let reason = "nobody knows what this write of unknown outcome wrote: only answers tell the values here";
-    Some(FormatError::new(lost.line, reason))
+/// Returns an error for an indeterminate write whose value is unknown.
+///
+/// This happens when clients choose values and report them only on completion. In other histories, a write of nil is a
+/// delete.
+fn find_write_of_unknown_value(operations: &[RawOperation]) -> Option<FormatError> {
+    let mut valueless = operations
+        .iter()
+        .filter(|write| write.argument == Edn::Nil && RegisterOpKind::parse(&write.f) == Some(RegisterOpKind::Write));
+    let is_chosen = |write: &RawOperation| {
+        write.completion == CompletionType::Ok && !matches!(write.result, Edn::Nil | Edn::Bool(_))
+    };
+    valueless.clone().find(|write| is_chosen(write))?;
+    let indeterminate = valueless.find(|write| write.completion == CompletionType::Info && write.result == Edn::Nil)?;
+    let reason =
+        "the value of this indeterminate write is unknown, because this history reports values only on completion";
+    Some(FormatError::new(indeterminate.line, reason))
 }
 
-fn unknown(f: &str) -> String {
+fn unknown_op_message(f: &str) -> String {
     let (object, model) = match f {
         "add" => ("a set or a counter", "set or --model counter"),
         "enqueue" | "dequeue" | "drain" => ("a queue", "queue"),
@@ -134,81 +148,81 @@ fn unknown(f: &str) -> String {
         "txn" => ("transactions", "list-append"),
         _ => {
             return format!(
-                ":f :{f} is no operation of any object that is known here. If it is one by another name, rename it: \
-                 registers have :read, :write, :cas, :delete and :append, queues :enqueue and :dequeue, sets and counters :add, \
-                 locks :acquire and :release"
+                ":f :{f} is not a known operation; if it is an alias, rename it: registers have :read, :write, \
+                 :cas, :delete and :append, queues have :enqueue and :dequeue, sets and counters have :add, and \
+                 locks have :acquire and :release"
             );
         }
     };
-    format!(":f :{f} is no operation of a register, but of {object}: schism check judges that with --model {model}")
+    format!(":f :{f} is an operation of {object}, not of a register; use schism check with --model {model}")
 }
 
-/// What speaks against a register, if anything does.
-fn reason(history: &RawHistory) -> Option<FormatError> {
-    let mut writes = false;
-    let mut seen = None;
+/// Returns an error if the history could belong to a model other than a register.
+fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
+    let mut has_writes = false;
+    let mut first_read = None;
     for operation in &history.operations {
-        let RawOperation { line, f, asked, told, ending, .. } = operation;
+        let RawOperation { line, f, argument, result, completion, .. } = operation;
         let reason = |reason: String| Some(FormatError::new(*line, reason));
-        let Some(verb) = Verb::parse(f) else { return reason(unknown(f)) };
+        let Some(kind) = RegisterOpKind::parse(f) else { return reason(unknown_op_message(f)) };
         if matches!(&**f, "put" | "get") && operation.key.is_none() {
             return reason(format!(
-                ":f :{f} without a key may be that of a register or of a queue: --model says which"
+                ":f :{f} without a key could belong to a register or a queue; choose one with --model"
             ));
         }
-        if verb == Verb::Append && !matches!(asked, Edn::Nil | Edn::Text(_)) {
-            return reason("what is appended to a register is a text: --model says what was tested".to_owned());
+        if kind == RegisterOpKind::Append && !matches!(argument, Edn::Nil | Edn::Text(_)) {
+            return reason("a value appended to a register must be a string; choose a model with --model".to_owned());
         }
-        writes |= verb != Verb::Read;
-        let answer = if *ending == Ending::Ok { told } else { &Edn::Nil };
-        let odd = match (verb, asked) {
-            (Verb::Cas, Edn::Vector(pair)) => pair.iter().find(|value| value.is_collection()),
-            (Verb::Cas, _) => None,
-            _ => [asked, answer].into_iter().find(|value| value.is_collection()),
+        has_writes |= kind != RegisterOpKind::Read;
+        let response = if *completion == CompletionType::Ok { result } else { &Edn::Nil };
+        let collection = match (kind, argument) {
+            (RegisterOpKind::Cas, Edn::Vector(pair)) => pair.iter().find(|value| value.is_collection()),
+            (RegisterOpKind::Cas, _) => None,
+            _ => [argument, response].into_iter().find(|value| value.is_collection()),
         };
-        if let Some(odd) = odd {
-            let pair = match odd {
+        if let Some(collection) = collection {
+            let pair = match collection {
                 Edn::Vector(pair) if pair.len() == 2 => format!(
-                    ". If {} is a key, every operation needs one, and a read asks for [{} nil]",
-                    pair[0].spelt(),
-                    pair[0].spelt()
+                    "; if {} is a key, every operation needs one, and a read must be invoked with [{} nil]",
+                    pair[0].to_edn_string(),
+                    pair[0].to_edn_string()
                 ),
                 _ => String::new(),
             };
             return reason(format!(
-                "{} may be a register's value, or that of another object ({}): --model says which{pair}",
-                shortened(odd),
-                if matches!(odd, Edn::Map(_)) { "bank" } else { "versioned-register, set" },
+                "{} could be the value of a register or of another model ({}); choose one with --model{pair}",
+                abbreviate(collection),
+                if matches!(collection, Edn::Map(_)) { "bank" } else { "versioned-register, set" },
             ));
         }
-        let echoes = [&Edn::Nil, asked, &Edn::Flag(true)].contains(&answer) || *asked == Edn::Nil;
-        match verb {
-            Verb::Read if *answer != Edn::Nil => seen = seen.or(Some(operation)),
-            Verb::Write | Verb::Cas | Verb::Append if !echoes => {
+        let echoes = [&Edn::Nil, argument, &Edn::Bool(true)].contains(&response) || *argument == Edn::Nil;
+        match kind {
+            RegisterOpKind::Read if *response != Edn::Nil => first_read = first_read.or(Some(operation)),
+            RegisterOpKind::Write | RegisterOpKind::Cas | RegisterOpKind::Append if !echoes => {
                 return reason(format!(
-                    "a {f} of {} answers {}, which a register's does not do: --model says what was tested, register or other",
-                    shortened(asked),
-                    shortened(answer)
+                    "a {f} of {} returned {}, which a register does not do; choose a model with --model",
+                    abbreviate(argument),
+                    abbreviate(response)
                 ));
             }
             _ => {}
         }
     }
-    // What nobody writes may be a counter's value as well.
-    let read = seen.filter(|read| !writes && read.key.is_none())?;
+    // A value that is never written could also belong to a counter.
+    let read = first_read.filter(|read| !has_writes && read.key.is_none())?;
     let reason = format!(
-        "{} is read, and nothing is ever written: that may be a register, a counter or something else, and --model says \
-         which",
-        shortened(&read.told)
+        "{} is read but nothing is ever written, so this could be a register, a counter or another model; choose \
+         one with --model",
+        abbreviate(&read.result)
     );
     Some(FormatError::new(read.line, reason))
 }
 
-/// A value's spelling, or its beginning.
-fn shortened(value: &Edn) -> String {
-    let spelt = value.spelt();
-    match spelt.char_indices().nth(40) {
-        Some((end, _)) => format!("{}…", &spelt[..end]),
-        None => spelt,
+/// Formats a value, truncated to 40 characters.
+fn abbreviate(value: &Edn) -> String {
+    let text = value.to_edn_string();
+    match text.char_indices().nth(40) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
     }
 }

@@ -1,59 +1,68 @@
-//! Every format is read, written, refused with line and reason, and fed with garbage.
+//! Tests of parsing, writing, error reporting and robustness for every format.
 
 use super::*;
-use crate::history::columns::{Call, Ending, NEVER_NS, Row};
-use crate::linearizability::generate::{Mix, Shape, generate};
-use crate::linearizability::{Options, check_columns};
+use crate::history::columns::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::linearizability::generate::{GeneratorConfig, OperationMix, generate};
+use crate::linearizability::{CheckOptions, check_columns};
 use proptest::prelude::*;
 
+mod input_variants;
 mod order;
-mod shapes;
 
-const SHAPE: Shape =
-    Shape { operations: 300, clients: 6, keys: 4, unknown_ppm: 100_000, mix: Mix::Deletes, values: None, stale: false };
+const SHAPE: GeneratorConfig = GeneratorConfig {
+    operations: 300,
+    clients: 6,
+    keys: 4,
+    unknown_ppm: 100_000,
+    mix: OperationMix::Deletes,
+    values: None,
+    stale: false,
+};
 
-fn verdict(columns: &Columns) -> Option<bool> {
-    check_columns(columns, Options::default()).linearizable()
+fn verdict(columns: &ColumnarHistory) -> Option<bool> {
+    check_columns(columns, CheckOptions::default()).is_linearizable()
 }
 
-/// Events of which it is certain that they are a register's.
-fn register(text: &str) -> Columns {
-    let Ok(Content::Events(history)) = read_content(text.as_bytes(), None) else { panic!("events: {text}") };
+/// Parses events and forces their interpretation as register operations.
+fn register(text: &str) -> ColumnarHistory {
+    let Ok(ParsedHistory::Events(history)) = parse_history(text.as_bytes(), None) else {
+        panic!("expected events: {text}")
+    };
     history.into_register(true).unwrap()
 }
 
-fn refused(text: &str, line: usize, reason: &str) {
-    let error = read(text.as_bytes(), None).expect_err(text);
-    assert!(error.line == line && error.reason.contains(reason), "{text:?} is refused with: {error}");
+fn assert_rejected(text: &str, line: usize, reason: &str) {
+    let error = parse_register_history(text.as_bytes(), None).expect_err(text);
+    assert!(error.line == line && error.reason.contains(reason), "{text:?} was rejected with: {error}");
 }
 
 #[test]
-fn json_lines_survive_a_round_trip() {
-    for (seed, mix) in [Mix::ReadWrite, Mix::Cas, Mix::Deletes].into_iter().enumerate() {
-        let columns = generate(Shape { mix, ..SHAPE }, seed as u64);
+fn json_lines_round_trip() {
+    for (seed, mix) in [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes].into_iter().enumerate() {
+        let columns = generate(GeneratorConfig { mix, ..SHAPE }, seed as u64);
         let text = write_json(&columns);
-        assert_eq!(detect(text.as_bytes()), Some(Format::Json));
-        assert!(read(text.as_bytes(), None).unwrap() == columns, "seed {seed}");
+        assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
+        assert!(parse_register_history(text.as_bytes(), None).unwrap() == columns, "seed {seed}");
     }
 }
 
 #[test]
-fn json_lines_may_have_strings_unknown_fields_and_any_order() {
+fn json_lines_allow_strings_unknown_fields_and_any_field_order() {
     let text = r#"
         {"status":"ok","key":"x y","op":"put","val":"seventeen","start":5,"end":9,"note":{"deep":[1,"}"]},"client":3}
         {"key":"x y","op":"get","out":"seventeen","start":10,"end":12,"status":"ok","client":4}
         {"key":"x y","op":"append","val":"!","start":13,"end":14,"status":"ok","client":4}
         {"key":"x y","op":"get","out":"seventeen!","start":15,"end":16,"status":"ok","client":4}
     "#;
-    let columns = read(text.as_bytes(), None).unwrap();
-    assert_eq!(columns.key_text(columns.keys[0]), "x y");
+    let columns = parse_register_history(text.as_bytes(), None).unwrap();
+    assert_eq!(columns.format_key(columns.keys[0]), "x y");
     assert_eq!(verdict(&columns), Some(true));
 }
 
-/// A text is never what it spells, in any format, and is written so that it cannot be mistaken for it.
+/// A string never equals the value that it spells, and every format preserves the distinction.
 #[test]
-fn values_of_different_types_are_different_values_in_every_form() {
-    let spelt = [
+fn values_of_different_types_stay_distinct_in_every_format() {
+    let literals = [
         "5",
         "\"5\"",
         ":5",
@@ -69,49 +78,53 @@ fn values_of_different_types_are_different_values_in_every_form() {
         "#{5}",
         "\"\"",
     ];
-    let events = spelt.iter().map(|value| {
+    let events = literals.iter().map(|value| {
         format!("{{:type :invoke, :f :write, :value {value}, :process 0}} {{:type :ok, :f :write, :value {value}, :process 0}}")
     });
     let columns = register(&events.collect::<Vec<_>>().join("\n"));
-    let distinct = |columns: &Columns| {
-        let texts = columns.second.iter().map(|value| columns.value_text(*value));
+    let distinct = |columns: &ColumnarHistory| {
+        let texts = columns.written.iter().map(|value| columns.format_value(*value));
         texts.collect::<std::collections::BTreeSet<_>>().len()
     };
-    assert_eq!(distinct(&columns), spelt.len());
-    let json = read(write_json(&columns).as_bytes(), Some(Format::Json)).unwrap();
+    assert_eq!(distinct(&columns), literals.len());
+    let json = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json)).unwrap();
     let edn = register(&write_jepsen(&columns));
-    assert_eq!((distinct(&json), distinct(&edn)), (spelt.len(), spelt.len()), "{}", write_json(&columns));
+    assert_eq!((distinct(&json), distinct(&edn)), (literals.len(), literals.len()), "{}", write_json(&columns));
     let text = |value: &str| format!(r#"{{"key":{value},"op":"put","val":{value},"start":5,"end":9,"status":"ok"}}"#);
-    let two = read(format!("{}\n{}", text("5"), text("\"5\"")).as_bytes(), None).unwrap();
-    assert!(two.keys[0] != two.keys[1] && two.second[0] != two.second[1]);
-    assert_eq!((two.key_text(two.keys[0]).as_str(), two.key_text(two.keys[1]).as_str()), ("k5", "\"5\""));
-    refused(r#"{"key":1,"op":"append","val":5,"start":5,"end":9,"status":"ok"}"#, 1, "what is appended is a string");
+    let two = parse_register_history(format!("{}\n{}", text("5"), text("\"5\"")).as_bytes(), None).unwrap();
+    assert!(two.keys[0] != two.keys[1] && two.written[0] != two.written[1]);
+    assert_eq!((two.format_key(two.keys[0]).as_str(), two.format_key(two.keys[1]).as_str()), ("k5", "\"5\""));
+    assert_rejected(
+        r#"{"key":1,"op":"append","val":5,"start":5,"end":9,"status":"ok"}"#,
+        1,
+        "an appended value must be a string",
+    );
 }
 
 #[test]
-fn malformed_json_lines_are_refused_with_line_and_reason() {
+fn malformed_json_lines_are_rejected_with_line_and_reason() {
     let good = r#"{"id":0,"client":2,"key":12,"op":"put","val":1,"start":0,"end":9,"status":"ok"}"#;
     let with = |from: &str, to: &str| format!("{good}\n\n{}\n", good.replace("\"id\":0", "\"id\":1").replace(from, to));
-    read(with("", "").as_bytes(), None).unwrap();
-    refused(&with("\"id\":1", "\"id\":0"), 3, "the id 0 is used twice");
-    refused(&with("\"val\":1,", ""), 3, "`val` is missing");
-    refused(&with("\"val\":1,", "\"val\":1,\"ok\":\"false\","), 3, "`ok` is neither true nor false");
-    refused(&with("\"key\":12,", ""), 3, "`key` is missing");
-    refused(&with("\"end\":9", "\"end\":null"), 3, "needs an `end`");
-    refused(&with("\"start\":0,\"end\":9", "\"start\":10,\"end\":9"), 3, "`end` 9 is before `start` 10");
-    refused(&with("\"put\"", "\"shove\""), 3, "`op` is \"shove\"");
-    refused(&with("\"ok\"", "\"fine\""), 3, "`status` is \"fine\"");
-    refused(&with("\"start\":0", "\"start\":-1"), 3, "expected a whole number");
-    refused(&with("\"start\":0", "\"start\":0.5"), 3, "a whole number");
-    refused(&with("\"end\":9", "\"end\":99999999999999999999"), 3, "2^64");
-    refused(&with("\"end\":9", "\"end\":9999999999999999999"), 3, "146 years");
-    refused(&with("}", ""), 3, "EOF while parsing an object");
-    refused(&with("}", "} x"), 3, "column 81: trailing characters");
-    refused(&with("\"val\":1", "\"val\":1,\"val\":2"), 3, "duplicate field `val`");
-    refused(&format!("[{good}]"), 1, "jq -c '.[]'");
-    refused(&good.replace("{", "{\n"), 1, "jq -c .");
-    refused("", 1, "empty");
-    refused("hello", 1, "neither JSON");
+    parse_register_history(with("", "").as_bytes(), None).unwrap();
+    assert_rejected(&with("\"id\":1", "\"id\":0"), 3, "the id 0 is used twice");
+    assert_rejected(&with("\"val\":1,", ""), 3, "`val` is missing");
+    assert_rejected(&with("\"val\":1,", "\"val\":1,\"ok\":\"false\","), 3, "`ok` must be true or false");
+    assert_rejected(&with("\"key\":12,", ""), 3, "`key` is missing");
+    assert_rejected(&with("\"end\":9", "\"end\":null"), 3, "needs an `end`");
+    assert_rejected(&with("\"start\":0,\"end\":9", "\"start\":10,\"end\":9"), 3, "`end` 9 is before `start` 10");
+    assert_rejected(&with("\"put\"", "\"shove\""), 3, "`op` is \"shove\"");
+    assert_rejected(&with("\"ok\"", "\"fine\""), 3, "`status` is \"fine\"");
+    assert_rejected(&with("\"start\":0", "\"start\":-1"), 3, "expected a non-negative integer");
+    assert_rejected(&with("\"start\":0", "\"start\":0.5"), 3, "an integer");
+    assert_rejected(&with("\"end\":9", "\"end\":99999999999999999999"), 3, "2^64");
+    assert_rejected(&with("\"end\":9", "\"end\":9999999999999999999"), 3, "146 years");
+    assert_rejected(&with("}", ""), 3, "EOF while parsing an object");
+    assert_rejected(&with("}", "} x"), 3, "column 81: trailing characters");
+    assert_rejected(&with("\"val\":1", "\"val\":1,\"val\":2"), 3, "duplicate field `val`");
+    assert_rejected(&format!("[{good}]"), 1, "jq -c '.[]'");
+    assert_rejected(&good.replace("{", "{\n"), 1, "jq -c .");
+    assert_rejected("", 1, "empty");
+    assert_rejected("hello", 1, "unrecognized format");
 }
 
 #[test]
@@ -128,14 +141,14 @@ fn jepsen_events_with_and_without_independent_keys() {
         {:type :info, :f :write, :value 9, :process 3, :time 44, :error :timeout}
         {:type :invoke, :f :read, :value nil, :process 0, :time 50}
         {:type :ok, :f :read, :value 2, :process 0, :time 60}";
-    let columns = read(plain.as_bytes(), None).unwrap();
-    let calls: Vec<(Call, Ending)> = columns.rows().map(|row| (row.call, row.ending)).collect();
+    let columns = parse_register_history(plain.as_bytes(), None).unwrap();
+    let calls: Vec<(RegisterCall, CompletionType)> = columns.rows().map(|row| (row.call, row.completion)).collect();
     let expected = [
-        (Call::Put(1), Ending::Ok),
-        (Call::Cas { expected: Some(1), new: 2 }, Ending::Ok),
-        (Call::Cas { expected: Some(1), new: 3 }, Ending::Fail),
-        (Call::Put(9), Ending::Info),
-        (Call::Get(Some(2)), Ending::Ok),
+        (RegisterCall::Put(1), CompletionType::Ok),
+        (RegisterCall::Cas { expected: Some(1), new: 2 }, CompletionType::Ok),
+        (RegisterCall::Cas { expected: Some(1), new: 3 }, CompletionType::Fail),
+        (RegisterCall::Put(9), CompletionType::Info),
+        (RegisterCall::Get(Some(2)), CompletionType::Ok),
     ];
     assert_eq!(calls, expected);
     assert_eq!((columns.starts[1], columns.ends[1]), (30, 40));
@@ -147,37 +160,41 @@ fn jepsen_events_with_and_without_independent_keys() {
         {:type :fail, :f :cas, :value [4 [1 2]], :process 0}
         {:type :invoke, :f :read, :value [3 nil], :process 0}
         {:type :ok, :f :read, :value [3 nil], :process 0}]";
-    let columns = read(keyed.as_bytes(), None).unwrap();
+    let columns = parse_register_history(keyed.as_bytes(), None).unwrap();
     assert_eq!(columns.keys, [3, 4, 3]);
     // Key 3 was written, and then read as absent.
     assert_eq!(verdict(&columns), Some(false));
 }
 
 #[test]
-fn malformed_events_are_refused_with_line_and_reason() {
+fn malformed_events_are_rejected_with_line_and_reason() {
     let invoke = "{:type :invoke, :f :read, :value nil, :process 0}";
-    refused(&format!("{invoke}\n{invoke}"), 2, "of line 1 is under way");
-    refused("{:type :ok, :f :read, :value 1, :process 0}", 1, "did not invoke");
-    refused("{:type :invoke, :f :read, :value nil}", 1, ":process is missing");
-    refused("{:type :begin, :f :read, :process 0}", 1, ":type is not");
-    refused("\n{:type :invoke, :f :scan, :value 1, :process 0}", 2, ":f :scan");
-    refused(&format!("{invoke}\n{{:type :ok, :f :cas, :value 1, :process 0}}"), 2, "but invoked :read in line 1");
-    refused(&format!("{invoke}\n{{:type"), 2, "ends in the middle");
-    refused("[17]", 1, "neither JSON");
-    refused(&format!("[{invoke}] 3"), 1, "something follows");
-    // Where all is one line, events are counted.
-    refused(
+    assert_rejected(&format!("{invoke}\n{invoke}"), 2, "at line 1 is still pending");
+    assert_rejected("{:type :ok, :f :read, :value 1, :process 0}", 1, "did not invoke");
+    assert_rejected("{:type :invoke, :f :read, :value nil}", 1, ":process is missing");
+    assert_rejected("{:type :begin, :f :read, :process 0}", 1, ":type is not");
+    assert_rejected("\n{:type :invoke, :f :scan, :value 1, :process 0}", 2, ":f :scan");
+    assert_rejected(
+        &format!("{invoke}\n{{:type :ok, :f :cas, :value 1, :process 0}}"),
+        2,
+        "but invoked :read at line 1",
+    );
+    assert_rejected(&format!("{invoke}\n{{:type"), 2, "end of input in the middle");
+    assert_rejected("[17]", 1, "unrecognized format");
+    assert_rejected(&format!("[{invoke}] 3"), 1, "unexpected input after");
+    // Errors in single-line input are located by event number.
+    assert_rejected(
         &format!("[{invoke} {invoke}]"),
         1,
-        "event 2: process 0 invokes while its operation of event 1 is under way",
+        "event 2: process 0 invokes an operation while its operation at event 1 is still pending",
     );
-    refused(&format!("{{:type {}", "[".repeat(1_000)), 1, "nested too deeply");
-    refused("INFO jepsen.util - 1\t:ok\t:read\t3\n", 1, "did not invoke");
-    refused("INFO jepsen.util - 1\t:invoke\t:scan\t3", 1, ":scan");
+    assert_rejected(&format!("{{:type {}", "[".repeat(1_000)), 1, "nested too deeply");
+    assert_rejected("INFO jepsen.util - 1\t:ok\t:read\t3\n", 1, "did not invoke");
+    assert_rejected("INFO jepsen.util - 1\t:invoke\t:scan\t3", 1, ":scan");
 }
 
 #[test]
-fn etcd_logs_tell_mismatches_and_time_outs() {
+fn etcd_logs_report_mismatches_and_timeouts() {
     let log = "\
 INFO  jepsen.core - Run complete, writing
 INFO  jepsen.util - 0\t:invoke\t:write\t1
@@ -192,22 +209,22 @@ INFO  jepsen.util - 3\t:fail\t:read\t:timed-out
 INFO  jepsen.util - 4\t:invoke\t:read\tnil
 INFO  jepsen.util - 4\t:ok\t:read\t3
 ";
-    assert_eq!(detect(log.as_bytes()), Some(Format::Log));
-    let columns = read(log.as_bytes(), None).unwrap();
-    assert_eq!(columns.row(1).ending, Ending::Fail);
-    assert_eq!(columns.row(2).ending, Ending::Info);
-    assert_eq!(columns.row(3).ending, Ending::Info);
+    assert_eq!(detect_format(log.as_bytes()), Some(HistoryFormat::Log));
+    let columns = parse_register_history(log.as_bytes(), None).unwrap();
+    assert_eq!(columns.row(1).completion, CompletionType::Fail);
+    assert_eq!(columns.row(2).completion, CompletionType::Info);
+    assert_eq!(columns.row(3).completion, CompletionType::Info);
     assert_eq!(verdict(&columns), Some(true));
-    // A cas fails for more reasons than one, so it tells nothing of the value.
+    // A cas can fail for several reasons, so a failure reveals nothing about the value.
     let failed = log.replace("[4 1]", "[1 4]");
-    assert_eq!(verdict(&read(failed.as_bytes(), None).unwrap()), Some(true));
+    assert_eq!(verdict(&parse_register_history(failed.as_bytes(), None).unwrap()), Some(true));
     // Other keywords are values.
     let named = log.replace("\t3\n", "\t:c\n");
-    assert_eq!(verdict(&read(named.as_bytes(), None).unwrap()), Some(false));
+    assert_eq!(verdict(&parse_register_history(named.as_bytes(), None).unwrap()), Some(false));
 }
 
 #[test]
-fn porcupine_text_appends() {
+fn porcupine_text_supports_appends() {
     let text = r#"
 {:process 0, :type :invoke, :f :get, :key "0", :value nil}
 {:process 0, :type :ok, :f :get, :key "0", :value ""}
@@ -220,19 +237,19 @@ fn porcupine_text_appends() {
 {:process 0, :type :invoke, :f :put, :key "1", :value "7"}
 {:process 0, :type :ok, :f :put, :key "1", :value "7"}
 "#;
-    let columns = read(text.as_bytes(), None).unwrap();
+    let columns = parse_register_history(text.as_bytes(), None).unwrap();
     assert_eq!(verdict(&columns), Some(true));
-    let wrong = text.replace("x 2 0 yx 1 0 y", "x 2 0 y");
-    assert_eq!(verdict(&read(wrong.as_bytes(), None).unwrap()), Some(false));
+    let lost_append = text.replace("x 2 0 yx 1 0 y", "x 2 0 y");
+    assert_eq!(verdict(&parse_register_history(lost_append.as_bytes(), None).unwrap()), Some(false));
 }
 
 #[test]
-fn jepsen_text_keeps_the_verdict() {
+fn jepsen_round_trip_preserves_verdict() {
     for seed in 0..8 {
-        let columns = generate(Shape { stale: seed % 2 == 1, ..SHAPE }, seed);
+        let columns = generate(GeneratorConfig { stale: seed % 2 == 1, ..SHAPE }, seed);
         let text = write_jepsen(&columns);
-        assert_eq!(detect(text.as_bytes()), Some(Format::Edn));
-        let again = read(text.as_bytes(), None).unwrap();
+        assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Edn));
+        let again = parse_register_history(text.as_bytes(), None).unwrap();
         assert_eq!(again.len(), columns.len());
         assert_eq!(verdict(&again), verdict(&columns), "seed {seed}");
         assert_eq!(verdict(&columns), Some(seed % 2 == 0), "seed {seed}");
@@ -242,8 +259,15 @@ fn jepsen_text_keeps_the_verdict() {
 #[test]
 fn porcupine_operations_are_json() {
     let mut columns = generate(SHAPE, 1);
-    let failed =
-        Row { id: 300, client: 0, key: 0, call: Call::Put(999), start_ns: 9_000, end_ns: 9_001, ending: Ending::Fail };
+    let failed = OperationRow {
+        id: 300,
+        client: 0,
+        key: 0,
+        call: RegisterCall::Put(999),
+        start_ns: 9_000,
+        end_ns: 9_001,
+        completion: CompletionType::Fail,
+    };
     columns.push(failed);
     let operations: Vec<serde_json::Value> = serde_json::from_str(&write_porcupine(&columns)).unwrap();
     assert_eq!(operations.len(), 300);
@@ -253,8 +277,8 @@ fn porcupine_operations_are_json() {
     assert!(operations.iter().all(|operation| operation["Call"].as_i64() < operation["Return"].as_i64()));
 }
 
-/// Text that resembles a history in places.
-fn nearly_a_history() -> impl Strategy<Value = Vec<u8>> {
+/// Generates input from fragments of valid histories.
+fn history_fragments() -> impl Strategy<Value = Vec<u8>> {
     let brackets = prop::sample::select("{ } [ ] ( ) # #_ #{ \" \\ , ;".split(' ').collect::<Vec<_>>());
     let pieces = prop::sample::select(vec![
         ":type ",
@@ -320,28 +344,28 @@ fn nearly_a_history() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Readers answer on any bytes; what they accept can be checked, written and read again.
+    /// Parsers return on any input, and any accepted history can be checked, written and parsed again.
     #[test]
-    fn no_input_makes_a_reader_panic(text in nearly_a_history()) {
-        for format in [None, Some(Format::Json), Some(Format::Edn), Some(Format::Log)] {
-            let columns = read_content(&text, format).and_then(|content| match content {
-                Content::Register(columns) => Ok(columns),
-                Content::Events(history) => history.into_register(true),
+    fn history_fragments_never_panic_a_parser(text in history_fragments()) {
+        for format in [None, Some(HistoryFormat::Json), Some(HistoryFormat::Edn), Some(HistoryFormat::Log)] {
+            let columns = parse_history(&text, format).and_then(|content| match content {
+                ParsedHistory::Register(columns) => Ok(columns),
+                ParsedHistory::Events(history) => history.into_register(true),
             });
             if let Ok(columns) = columns {
-                let again = read(write_json(&columns).as_bytes(), Some(Format::Json));
+                let again = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json));
                 prop_assert!(again.is_ok_and(|again| verdict(&again) == verdict(&columns)));
                 write_jepsen(&columns);
-                let again = read(write_porcupine(&columns).as_bytes(), None);
+                let again = parse_register_history(write_porcupine(&columns).as_bytes(), None);
                 prop_assert!(again.is_ok_and(|again| verdict(&again) == verdict(&columns)));
             }
         }
     }
 
     #[test]
-    fn arbitrary_bytes_do_not_make_a_reader_panic(text in prop::collection::vec(any::<u8>(), 0..200)) {
-        for format in [None, Some(Format::Json), Some(Format::Edn), Some(Format::Log)] {
-            let _ = read(&text, format);
+    fn arbitrary_bytes_never_panic_a_parser(text in prop::collection::vec(any::<u8>(), 0..200)) {
+        for format in [None, Some(HistoryFormat::Json), Some(HistoryFormat::Edn), Some(HistoryFormat::Log)] {
+            let _ = parse_register_history(&text, format);
         }
     }
 }

@@ -1,28 +1,28 @@
-//! The search on models that branch, grow or depend on time.
+//! Tests of the search on nondeterministic, growing and time-dependent models.
 
 use super::*;
-use crate::models::{PerKey, Queue, QueueAnswer, QueueOp};
+use crate::models::{PerKey, Queue, QueueOp, QueueResponse};
 
 #[test]
-fn a_queue_that_overtakes_is_refuted_and_one_that_does_not_gets_an_order() {
-    let enqueue = |item, time_ns| Invocation::ok(0, time_ns, (4, QueueOp::Enqueue(item)), QueueAnswer::Enqueued);
-    let dequeue = |item| Invocation::ok(1, 10..20, (4, QueueOp::Dequeue), QueueAnswer::Item(item));
-    let search = |history: &[_]| check_model(&PerKey(Queue), history, Budget::default());
+fn reordering_queue_fails_and_fifo_queue_passes() {
+    let enqueue = |item, time_ns| Invocation::ok(0, time_ns, (4, QueueOp::Enqueue(item)), QueueResponse::Enqueued);
+    let dequeue = |item| Invocation::ok(1, 10..20, (4, QueueOp::Dequeue), QueueResponse::Item(item));
+    let search = |history: &[_]| check_model(&PerKey(Queue), history, SearchBudget::default());
     let mut history = [enqueue(1, 0..5), enqueue(2, 6..9), dequeue(2)];
-    assert_eq!(search(&history), [(4, ModelAnswer::Violation)]);
-    // If the first enqueue had still been running, the second could have come first.
+    assert_eq!(search(&history), [(4, SearchVerdict::Violation)]);
+    // If the enqueues overlap, the second can be linearized first.
     history[0].end_ns = 7;
-    assert_eq!(search(&history), [(4, ModelAnswer::Linearizable(vec![1, 0, 2]))]);
-    // An enqueue of unknown outcome need not have happened.
+    assert_eq!(search(&history), [(4, SearchVerdict::Linearizable(vec![1, 0, 2]))]);
+    // An indeterminate enqueue need not have taken effect.
     history[0].ret = None;
-    assert!(matches!(search(&history)[..], [(4, ModelAnswer::Linearizable(_))]));
-    // It did if its item comes out.
-    assert_eq!(search(&[history[0].clone(), dequeue(1)]), [(4, ModelAnswer::Linearizable(vec![0, 1]))]);
-    let spent = Budget { steps: 1, ..Budget::default() };
-    assert_eq!(check_model(&PerKey(Queue), &history, spent), [(4, ModelAnswer::Unknown)]);
+    assert!(matches!(search(&history)[..], [(4, SearchVerdict::Linearizable(_))]));
+    // It did take effect if its item is dequeued.
+    assert_eq!(search(&[history[0].clone(), dequeue(1)]), [(4, SearchVerdict::Linearizable(vec![0, 1]))]);
+    let tiny_budget = SearchBudget { steps: 1, ..SearchBudget::default() };
+    assert_eq!(check_model(&PerKey(Queue), &history, tiny_budget), [(4, SearchVerdict::Unknown)]);
 }
 
-/// A bag: elements come out in any order. `Some` puts, `None` takes and answers what it took.
+/// A bag, whose elements can be removed in any order. `Some` inserts, and `None` removes and returns an element.
 struct Bag;
 
 impl Model for Bag {
@@ -35,14 +35,20 @@ impl Model for Bag {
     }
 
     fn step(&self, _: &Vec<u32>, _: &Option<u32>, _: Option<&Option<u32>>) -> Option<Vec<u32>> {
-        unreachable!("it branches")
+        unreachable!("the model is nondeterministic")
     }
 
-    fn steps(&self, bag: &Vec<u32>, op: &Option<u32>, ret: Option<&Option<u32>>, _times: Times) -> Vec<Vec<u32>> {
+    fn steps(
+        &self,
+        bag: &Vec<u32>,
+        op: &Option<u32>,
+        ret: Option<&Option<u32>>,
+        _times: OperationTimes,
+    ) -> Vec<Vec<u32>> {
         let without = |at: usize| bag.iter().enumerate().filter(move |(other, _)| *other != at).map(|(_, item)| *item);
         match op {
             Some(item) => vec![bag.iter().copied().chain([*item]).collect()],
-            // If a caller did not learn which element it took, several bags are possible.
+            // If the removed element is unknown, several bags are possible.
             None => (0..bag.len())
                 .filter(|at| ret.is_none_or(|ret| *ret == Some(bag[*at])))
                 .map(|at| without(at).collect())
@@ -52,18 +58,22 @@ impl Model for Bag {
 }
 
 #[test]
-fn the_search_learns_what_a_model_says_of_itself() {
+fn machine_reflects_model_properties() {
     let call = |op| Invocation { client: 0, op, ret: None, start_ns: 0, end_ns: 0 };
     let history = [call(true), call(false)];
-    let states = States::new(vec![None], 1 << 20);
-    let mut machine = Modelled { model: &Coin, history: &history, operations: &[0, 1], states, copied: 0 };
+    let states = StateCache::new(vec![None], 1 << 20);
+    let mut machine = ModelMachine { model: &Coin, history: &history, operations: &[0, 1], states, copied_bytes: 0 };
     assert_eq!([machine.is_read(0), machine.is_read(1)], [false, true]);
     let tossed = machine.step(0, 0).unwrap();
-    assert_eq!([machine.narrows(0), machine.narrows(tossed)], [false, true], "only what is open can be narrowed");
-    assert_eq!(machine.step(0, 0), Some(tossed), "what leads to the same states has their number");
+    assert_eq!(
+        [machine.can_narrow(0), machine.can_narrow(tossed)],
+        [false, true],
+        "only an ambiguous state can be narrowed"
+    );
+    assert_eq!(machine.step(0, 0), Some(tossed), "equal state sets should share an ID");
 }
 
-/// A log whose state is the whole list. An append answers its index, a read everything.
+/// A log whose state is the entire list. Every operation returns the full contents.
 struct Log {
     grows: bool,
 }
@@ -83,7 +93,7 @@ impl Model for Log {
         ret.is_none_or(|ret| *ret == after).then_some(after)
     }
 
-    fn is_too_late(&self, log: &Vec<String>, _: &Option<u64>, ret: &Vec<String>) -> bool {
+    fn is_permanently_illegal(&self, log: &Vec<String>, _: &Option<u64>, ret: &Vec<String>) -> bool {
         self.grows && !ret.starts_with(log)
     }
 
@@ -92,8 +102,8 @@ impl Model for Log {
     }
 }
 
-/// A thousand records, of which every `unknown`th append got no answer; every second of these happened.
-fn long(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
+/// Creates 1,000 operations, of which every `unknown`th is an indeterminate append. Half of those took effect.
+fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
     let mut log = Vec::new();
     let call = |record: u64| {
         let is_unknown = record % unknown == unknown - 1;
@@ -111,39 +121,39 @@ fn long(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
 }
 
 #[test]
-fn a_log_whose_state_is_all_of_it_keeps_within_the_budget() {
-    let mut history = long(33);
-    // Less than all states take: they are made again when they are missed.
-    let budget = Budget { memory_bytes: 4 << 20, ..Budget::default() };
-    let [(0, ModelAnswer::Linearizable(_))] = check_model(&Log { grows: false }, &history, budget)[..] else {
-        panic!("unknown outcomes are no violation");
+fn large_states_stay_within_memory_budget() {
+    let mut history = long_history(33);
+    // Too small to cache all states, so evicted states are recomputed.
+    let budget = SearchBudget { memory_bytes: 4 << 20, ..SearchBudget::default() };
+    let [(0, SearchVerdict::Linearizable(_))] = check_model(&Log { grows: false }, &history, budget)[..] else {
+        panic!("indeterminate operations should not cause a violation");
     };
     history[990].ret.as_mut().unwrap().remove(3);
-    let lost = check_model(&Log { grows: true }, &history, Budget { memory_bytes: 64 << 20, ..budget });
-    assert_eq!(lost, [(0, ModelAnswer::Violation)]);
-    let tight = Budget { memory_bytes: 1 << 10, ..budget };
-    assert_eq!(check_model(&Log { grows: true }, &history, tight), [(0, ModelAnswer::Unknown)]);
+    let lost = check_model(&Log { grows: true }, &history, SearchBudget { memory_bytes: 64 << 20, ..budget });
+    assert_eq!(lost, [(0, SearchVerdict::Violation)]);
+    let tight = SearchBudget { memory_bytes: 1 << 10, ..budget };
+    assert_eq!(check_model(&Log { grows: true }, &history, tight), [(0, SearchVerdict::Unknown)]);
 }
 
 #[test]
-fn a_model_may_branch() {
+fn nondeterministic_model_is_supported() {
     let call = |op, ret, start_ns| Invocation { client: 0, op, ret, start_ns, end_ns: start_ns + 1 };
     let put = |item, at| call(Some(item), Some(None), at);
     let history =
         |second| vec![put(1, 0), put(2, 2), put(3, 4), call(None, None, 6), call(None, Some(Some(second)), 8)];
     for taken in [1, 2, 3] {
-        let answers = check_model(&Bag, &history(taken), Budget::default());
-        assert!(matches!(answers[..], [(0, ModelAnswer::Linearizable(_))]), "{taken}: {answers:?}");
+        let verdicts = check_model(&Bag, &history(taken), SearchBudget::default());
+        assert!(matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]), "{taken}: {verdicts:?}");
     }
-    assert_eq!(check_model(&Bag, &history(4), Budget::default()), [(0, ModelAnswer::Violation)]);
+    assert_eq!(check_model(&Bag, &history(4), SearchBudget::default()), [(0, SearchVerdict::Violation)]);
     let mut all = history(1);
     all.extend([call(None, Some(Some(2)), 10), call(None, Some(Some(3)), 12)]);
-    assert!(matches!(check_model(&Bag, &all, Budget::default())[..], [(0, ModelAnswer::Linearizable(_))]));
+    assert!(matches!(check_model(&Bag, &all, SearchBudget::default())[..], [(0, SearchVerdict::Linearizable(_))]));
     all.push(call(None, Some(Some(3)), 14));
-    assert_eq!(check_model(&Bag, &all, Budget::default()), [(0, ModelAnswer::Violation)]);
+    assert_eq!(check_model(&Bag, &all, SearchBudget::default()), [(0, SearchVerdict::Violation)]);
 }
 
-/// A coin that may lie on either side until a client looks.
+/// A coin that may show either side until a client reads it.
 struct Coin;
 
 impl Model for Coin {
@@ -156,11 +166,11 @@ impl Model for Coin {
     }
 
     fn step(&self, _: &Option<bool>, _: &bool, _: Option<&bool>) -> Option<Option<bool>> {
-        unreachable!("it branches")
+        unreachable!("the model is nondeterministic")
     }
 
-    /// `true` tosses, `false` looks.
-    fn steps(&self, side: &Option<bool>, toss: &bool, ret: Option<&bool>, _: Times) -> Vec<Option<bool>> {
+    /// `true` tosses the coin and `false` reads it.
+    fn steps(&self, side: &Option<bool>, toss: &bool, ret: Option<&bool>, _: OperationTimes) -> Vec<Option<bool>> {
         match (toss, side) {
             (true, _) => vec![Some(false), Some(true)],
             (false, Some(side)) if ret.is_none_or(|ret| ret == side) => vec![Some(*side)],
@@ -174,19 +184,19 @@ impl Model for Coin {
 }
 
 #[test]
-fn a_read_may_narrow_what_a_branch_left_open() {
+fn read_narrows_nondeterministic_state() {
     let call = |op, ret, start_ns| Invocation { client: 0, op, ret: Some(ret), start_ns, end_ns: start_ns + 1 };
     for side in [false, true] {
         let seen = [call(true, true, 0), call(false, side, 2), call(false, side, 4)];
-        let answers = check_model(&Coin, &seen, Budget::default());
-        assert!(matches!(answers[..], [(0, ModelAnswer::Linearizable(_))]), "{answers:?}");
-        let turned = [call(true, true, 0), call(false, side, 2), call(false, !side, 4)];
-        assert_eq!(check_model(&Coin, &turned, Budget::default()), [(0, ModelAnswer::Violation)]);
+        let verdicts = check_model(&Coin, &seen, SearchBudget::default());
+        assert!(matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]), "{verdicts:?}");
+        let flipped = [call(true, true, 0), call(false, side, 2), call(false, !side, 4)];
+        assert_eq!(check_model(&Coin, &flipped, SearchBudget::default()), [(0, SearchVerdict::Violation)]);
     }
 }
 
-/// A lease of 10 ns. `true` requests it, and succeeds only if no other client holds it any more. The state is the
-/// earliest and the latest time at which it ends.
+/// A 10 ns lease, which can be acquired only after the previous one has expired. The state is the earliest possible
+/// expiry time.
 struct Lease;
 
 impl Model for Lease {
@@ -199,10 +209,10 @@ impl Model for Lease {
     }
 
     fn step(&self, _: &u64, (): &(), _: Option<&bool>) -> Option<u64> {
-        unreachable!("it looks at times")
+        unreachable!("the model depends on times")
     }
 
-    fn steps(&self, ends_ns: &u64, (): &(), ret: Option<&bool>, times: Times) -> Vec<u64> {
+    fn steps(&self, ends_ns: &u64, (): &(), ret: Option<&bool>, times: OperationTimes) -> Vec<u64> {
         let granted = times.returned_ns.is_none_or(|at_ns| at_ns >= *ends_ns).then(|| times.called_ns + 10);
         match ret {
             Some(false) => vec![*ends_ns],
@@ -212,10 +222,11 @@ impl Model for Lease {
 }
 
 #[test]
-fn a_model_may_look_at_times() {
+fn time_dependent_model_is_supported() {
     let call = |start_ns| Invocation { client: 0, op: (), ret: Some(true), start_ns, end_ns: start_ns + 1 };
-    let [(_, ModelAnswer::Linearizable(_))] = check_model(&Lease, &[call(0), call(20)], Budget::default())[..] else {
-        panic!("the first lease is over");
+    let [(_, SearchVerdict::Linearizable(_))] = check_model(&Lease, &[call(0), call(20)], SearchBudget::default())[..]
+    else {
+        panic!("the first lease should have expired");
     };
-    assert_eq!(check_model(&Lease, &[call(0), call(5)], Budget::default()), [(0, ModelAnswer::Violation)]);
+    assert_eq!(check_model(&Lease, &[call(0), call(5)], SearchBudget::default()), [(0, SearchVerdict::Violation)]);
 }

@@ -1,115 +1,128 @@
-//! Tries every order: the oracle of the fuzzing, and the confirmation of the search's witnesses.
+//! Brute-force search over all orders. Serves as the oracle for fuzz tests and verifies the witnesses of the main
+//! search.
 
-use super::{Object, Unconfirmed, may_write, precedes, seen, wrote};
-use crate::history::Columns;
-use crate::history::columns::{Call, Ending, Labels, NEVER_NS, Row};
+use super::{ReferenceRegister, VerifyError, may_write, observed_state, precedes, written_state};
+use crate::history::ColumnarHistory;
+use crate::history::columns::{CompletionType, LabelTable, NEVER_NS, OperationRow, RegisterCall};
 use std::collections::BTreeSet;
 
-/// How much a confirmation may cost: situations examined, times operations.
-const WORK: u64 = 20_000_000;
+/// The work limit for verification, in search states examined times operations.
+const MAX_WORK: u64 = 20_000_000;
 
-/// More operations than this are not tried at all: the attempt goes as deep as there are operations.
-const MOST: usize = 5_000;
+/// The maximum number of operations to verify, since the recursion depth equals the number of operations.
+const MAX_OPERATIONS: usize = 5_000;
 
-/// Whether some order explains `rows`, operations of one key; `None` if that takes more than `limit`, counted in
-/// situations examined times operations.
-pub(crate) fn orderable(rows: &[Row], labels: &Labels, limit: u64) -> Option<bool> {
-    let mut attempt = Attempt { rows, left: limit, dead: BTreeSet::new() };
-    // Texts matter to appends only, and are copied at every step.
-    let appends = rows.iter().any(|row| matches!(row.call, Call::Append(_)));
-    let labels = if appends { labels.clone() } else { Labels::default() };
-    attempt.from(&mut vec![false; rows.len()], &Object::new(labels))
+/// Returns whether `rows`, the operations on one key, are linearizable.
+///
+/// Returns `None` if the work exceeds `limit`, measured in search states examined times operations.
+pub(crate) fn is_linearizable(rows: &[OperationRow], labels: &LabelTable, limit: u64) -> Option<bool> {
+    let mut search = BruteForce { rows, remaining_work: limit, dead_ends: BTreeSet::new() };
+    // Labels are cloned at every step, and only appends need them.
+    let appends = rows.iter().any(|row| matches!(row.call, RegisterCall::Append(_)));
+    let labels = if appends { labels.clone() } else { LabelTable::default() };
+    search.search(&mut vec![false; rows.len()], &ReferenceRegister::new(labels))
 }
 
-struct Attempt<'a> {
-    rows: &'a [Row],
-    left: u64,
-    /// Operations done and the state, where going on is known to fail.
-    dead: BTreeSet<(Vec<bool>, Option<u64>)>,
+struct BruteForce<'a> {
+    rows: &'a [OperationRow],
+    remaining_work: u64,
+    /// The `(linearized operations, state)` pairs that are known to be dead ends.
+    dead_ends: BTreeSet<(Vec<bool>, Option<u64>)>,
 }
 
-impl Attempt<'_> {
-    fn from(&mut self, done: &mut Vec<bool>, object: &Object) -> Option<bool> {
-        let missing = |at: &usize| !done[*at] && self.rows[*at].ending == Ending::Ok;
-        // An operation that began after some missing operation was over cannot go first.
+impl BruteForce<'_> {
+    fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister) -> Option<bool> {
+        let missing = |at: &usize| !done[*at] && self.rows[*at].completion == CompletionType::Ok;
+        // An operation cannot go next if it was invoked after a remaining operation completed.
         let first_end_ns = (0..self.rows.len()).filter(missing).map(|at| self.rows[at].end_ns).min();
         let Some(first_end_ns) = first_end_ns else { return Some(true) };
-        self.left = self.left.checked_sub(self.rows.len() as u64)?;
-        if self.dead.contains(&(done.clone(), object.state)) {
+        self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
+        if self.dead_ends.contains(&(done.clone(), register.state)) {
             return Some(false);
         }
         for at in 0..self.rows.len() {
-            let mut after = object.clone();
+            let mut after = register.clone();
             if done[at] || self.rows[at].start_ns > first_end_ns || !after.apply(self.rows[at].call) {
                 continue;
             }
             done[at] = true;
-            let possible = self.from(done, &after)?;
+            let possible = self.search(done, &after)?;
             done[at] = false;
             if possible {
                 return Some(true);
             }
         }
-        self.dead.insert((done.clone(), object.state));
+        self.dead_ends.insert((done.clone(), register.state));
         Some(false)
     }
 }
 
-/// Confirms that `rows` have no order even if the operations running at `until_ns` need not have happened, and that no
-/// operation of `all` which matters was left out. With `since`, a read, the key held what it read when it took effect:
-/// so operations that were over before it began do not matter, and operations that ran beside it may have come first.
-pub(super) fn refutes(
-    columns: &Columns,
-    rows: &[Row],
-    all: &[Row],
+/// Verifies that `rows` are not linearizable, even if operations in flight at `until_ns` are indeterminate, and that
+/// they include every relevant operation of `all`.
+///
+/// If the read `since` is given, the key held its result when it took effect. Earlier operations are then irrelevant,
+/// and concurrent ones may have preceded it.
+pub(super) fn verify_no_linearization(
+    columns: &ColumnarHistory,
+    rows: &[OperationRow],
+    all: &[OperationRow],
     since: Option<u32>,
     until_ns: u64,
-) -> Result<(), Unconfirmed> {
+) -> Result<(), VerifyError> {
     let since = match since.map(|id| rows.iter().find(|row| row.id == id)) {
         None => None,
-        Some(Some(row)) if row.ending == Ending::Ok && row.end_ns <= until_ns && !may_write(row) => Some(*row),
-        Some(_) => return Err("the argument starts from what is no read of the witness".to_owned().into()),
+        Some(Some(row)) if row.completion == CompletionType::Ok && row.end_ns <= until_ns && !may_write(row) => {
+            Some(*row)
+        }
+        Some(_) => return Err("the witness starts at an operation that is not one of its reads".to_owned().into()),
     };
-    let held = match since.map(|row| seen(&row)) {
-        Some(None) => return Err("the read that the argument starts from does not tell what it saw".to_owned().into()),
-        Some(Some(held)) => held,
+    let start_state = match since.map(|row| observed_state(&row)) {
+        Some(None) => return Err("the read at which the witness starts does not report a value".to_owned().into()),
+        Some(Some(start_state)) => start_state,
         None => None,
     };
-    let over = |row: &Row| since.is_some_and(|since| precedes(row, &since));
-    let beside = |row: &Row| since.is_some_and(|since| !precedes(&since, row));
-    let rows: Vec<Row> = rows.iter().filter(|row| !over(row)).copied().collect();
-    // An operation that saw a value depends on every write of it. One that only knows what the value was not depends on
-    // every write.
-    let unclear = |row: &Row| {
-        let vague = matches!(row.call, Call::CasMismatch { found: None, .. } | Call::DeleteTold { found: true });
-        vague || matches!(row.call, Call::Append(_))
+    let is_before_start = |row: &OperationRow| since.is_some_and(|since| precedes(row, &since));
+    let is_concurrent = |row: &OperationRow| since.is_some_and(|since| !precedes(&since, row));
+    let rows: Vec<OperationRow> = rows.iter().filter(|row| !is_before_start(row)).copied().collect();
+    // An operation that observed a value depends on every write of that value. One that only excludes a value depends
+    // on every write.
+    let is_ambiguous = |row: &OperationRow| {
+        let excludes_only = matches!(
+            row.call,
+            RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { found: true }
+        );
+        excludes_only || matches!(row.call, RegisterCall::Append(_))
     };
-    let all_matter = all.iter().any(unclear);
-    let sees = |kept: &Row, row: &Row| since.is_none_or(|since| since.id != kept.id) && seen(kept) == wrote(row);
-    let matters = |row: &Row| may_write(row) && (all_matter || rows.iter().any(|kept| sees(kept, row)));
-    // What began at the very instant may have come before an answer at that instant.
-    let left_out = all.iter().filter(|row| row.start_ns <= until_ns && !over(row) && matters(row));
-    if let Some(row) = left_out.into_iter().find(|row| !rows.iter().any(|kept| kept.id == row.id)) {
-        return Err(format!("operation {} writes what others saw, and was left out", row.id).into());
+    let all_matter = all.iter().any(is_ambiguous);
+    let sees = |kept: &OperationRow, row: &OperationRow| {
+        since.is_none_or(|since| since.id != kept.id) && observed_state(kept) == written_state(row)
+    };
+    let matters = |row: &OperationRow| may_write(row) && (all_matter || rows.iter().any(|kept| sees(kept, row)));
+    // An operation invoked at `until_ns` may precede a response at the same time.
+    let relevant = all.iter().filter(|row| row.start_ns <= until_ns && !is_before_start(row) && matters(row));
+    if let Some(row) = relevant.into_iter().find(|row| !rows.iter().any(|kept| kept.id == row.id)) {
+        return Err(format!("operation {} writes an observed value but is missing from the witness", row.id).into());
     }
-    // What had no answer by then, or ran beside the read, may or may not have happened. Such reads say nothing.
-    let cut: Vec<Row> = rows
+    // Operations that were still in flight, or concurrent with the starting read, become indeterminate. Such reads
+    // constrain nothing.
+    let prefix: Vec<OperationRow> = rows
         .iter()
         .map(|row| match row.end_ns <= until_ns && row.end_ns != NEVER_NS {
-            // The read becomes a write that makes the key hold what it read.
+            // The starting read becomes a write of the value that it returned.
             true if since.is_some_and(|since| since.id == row.id) => {
-                Row { call: held.map_or(Call::Delete, Call::Put), ..*row }
+                OperationRow { call: start_state.map_or(RegisterCall::Delete, RegisterCall::Put), ..*row }
             }
-            true if !beside(row) => *row,
-            _ => Row { ending: Ending::Info, ..*row },
+            true if !is_concurrent(row) => *row,
+            _ => OperationRow { completion: CompletionType::Info, ..*row },
         })
         .collect();
-    let orderable = if cut.len() > MOST { None } else { orderable(&cut, &columns.labels, WORK) };
-    match orderable {
+    let result = if prefix.len() > MAX_OPERATIONS { None } else { is_linearizable(&prefix, &columns.labels, MAX_WORK) };
+    match result {
         Some(false) => Ok(()),
-        Some(true) => Err("the operations of the witness have an order".to_owned().into()),
-        None => {
-            Err(Unconfirmed::Budget(format!("{} operations have too many orders to try them all again", cut.len())))
-        }
+        Some(true) => Err("the operations of the witness are linearizable".to_owned().into()),
+        None => Err(VerifyError::BudgetExhausted(format!(
+            "{} operations have too many orders to verify exhaustively",
+            prefix.len()
+        ))),
     }
 }

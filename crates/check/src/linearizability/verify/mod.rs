@@ -1,185 +1,202 @@
-//! The verifier: accepts or rejects a verdict by its proof alone, and shares no code with the engines.
+//! An independent verifier that checks a verdict from its certificate alone, and shares no code with the checking
+//! algorithms.
 //!
-//! * `replays`: replays an order, one operation after another.
-//! * [`refutes`]: confirms a witness. It draws every conclusion about "comes before" that unique values allow, until
-//!   some operation comes before itself (`before`); or counts deletes (`deletes`); or, where the engine tried every
-//!   order of a few operations, tries them again (`exhaustive`).
+//! * `verify_linearization` replays a linearization, one operation at a time.
+//! * [`refutes`] confirms a witness in one of three ways: by deriving precedence constraints from unique values until
+//!   it finds a cycle, by counting deletes, or by repeating the exhaustive search on the witness's operations.
 //!
-//! It is meant to be read in five minutes, and is slow on purpose.
+//! The verifier deliberately favours simplicity over speed.
 
-mod before;
 mod deletes;
 pub(super) mod exhaustive;
+mod precedence;
 
-use super::{Decision, Reason, Report, Witness};
-use crate::history::Columns;
-use crate::history::columns::{Call, Ending, Labels, NEVER_NS, Row};
+use super::{KeyVerdict, LinearizabilityReport, Witness, WitnessReason};
+use crate::history::ColumnarHistory;
+use crate::history::columns::{CompletionType, LabelTable, NEVER_NS, OperationRow, RegisterCall};
 
-/// Why a verdict is not confirmed. Only [`Unconfirmed::Wrong`] speaks against it.
+/// The reason that a verdict could not be verified. Only [`VerifyError::Invalid`] is evidence against the verdict.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unconfirmed {
-    /// The proof does not support the verdict.
+pub enum VerifyError {
+    /// The certificate does not support the verdict.
     #[error("{0}")]
-    Wrong(String),
-    /// The verifier's own budget ended before it had gone through the proof. The verdict may still be right.
+    Invalid(String),
+    /// The verifier's budget ran out. The verdict may still be correct.
     #[error("{0}")]
-    Budget(String),
+    BudgetExhausted(String),
 }
 
-impl From<String> for Unconfirmed {
-    fn from(why: String) -> Unconfirmed {
-        Unconfirmed::Wrong(why)
+impl From<String> for VerifyError {
+    fn from(reason: String) -> VerifyError {
+        VerifyError::Invalid(reason)
     }
 }
 
-/// Confirms every key's verdict by its proof. An undecided key claims nothing and passes.
+/// Verifies the certificate of every key in `report`. Inconclusive keys are skipped.
 ///
 /// # Errors
-/// The first claim that its proof does not support; if there is none, the first proof that took too long.
-pub fn confirms(columns: &Columns, report: &Report) -> Result<(), Unconfirmed> {
-    let mut spent = None;
+/// Returns an error for the first invalid certificate or, if there is none, for the first that exceeded the verifier's
+/// budget.
+pub fn verify_report(columns: &ColumnarHistory, report: &LinearizabilityReport) -> Result<(), VerifyError> {
+    let mut budget_error = None;
     for key in &report.keys {
-        let confirmed = match &key.answer {
-            Decision::Linearizable { order: Some(order) } => {
-                replays(columns, key.key.0, order).map_err(Unconfirmed::from)
+        let confirmed = match &key.verdict {
+            KeyVerdict::Linearizable { order: Some(order) } => {
+                verify_linearization(columns, key.key.0, order).map_err(VerifyError::from)
             }
-            Decision::Linearizable { order: None } => Err("a pass without an order proves nothing".to_owned().into()),
-            Decision::Violation { witness } => refutes(columns, witness),
-            Decision::Unknown => Ok(()),
+            KeyVerdict::Linearizable { order: None } => {
+                Err("cannot verify a pass without a linearization".to_owned().into())
+            }
+            KeyVerdict::Violation { witness } => verify_witness(columns, witness),
+            KeyVerdict::Unknown => Ok(()),
         };
-        let of_key = |why: String| format!("{}: {why}", columns.key_text(key.key.0));
+        let with_key = |reason: String| format!("{}: {reason}", columns.format_key(key.key.0));
         match confirmed {
             Ok(()) => {}
-            Err(Unconfirmed::Wrong(why)) => return Err(Unconfirmed::Wrong(of_key(why))),
-            Err(Unconfirmed::Budget(why)) => spent = spent.or(Some(Unconfirmed::Budget(of_key(why)))),
+            Err(VerifyError::Invalid(reason)) => return Err(VerifyError::Invalid(with_key(reason))),
+            Err(VerifyError::BudgetExhausted(reason)) => {
+                budget_error = budget_error.or(Some(VerifyError::BudgetExhausted(with_key(reason))))
+            }
         }
     }
-    spent.map_or(Ok(()), Err)
+    budget_error.map_or(Ok(()), Err)
 }
 
-/// Confirms that `order`, a list of operation ids, explains everything that happened to `key`.
+/// Verifies that `order`, a list of operation IDs, is a linearization of the operations on `key`.
 ///
 /// # Errors
-/// The first operation that does not fit, in words.
-pub(crate) fn replays(columns: &Columns, key: u32, order: &[u32]) -> Result<(), String> {
-    let mut object = Object::new(columns.labels.clone());
-    let mut taken = vec![false; columns.len()];
+/// Returns a description of the first operation that is invalid or missing.
+pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &[u32]) -> Result<(), String> {
+    let mut register = ReferenceRegister::new(columns.labels.clone());
+    let mut listed = vec![false; columns.len()];
     let mut latest_start_ns = 0;
     for id in order {
-        let at = columns.find(*id).ok_or(format!("there is no operation {id}"))?;
+        let at = columns.index_of(*id).ok_or(format!("there is no operation {id}"))?;
         let row = columns.row(at);
-        if row.key != key || row.ending == Ending::Fail || std::mem::replace(&mut taken[at], true) {
-            return Err(format!("operation {id} is of another key, did not happen, or is listed twice"));
+        if row.key != key || row.completion == CompletionType::Fail || std::mem::replace(&mut listed[at], true) {
+            return Err(format!("operation {id} is on another key, failed, or is listed twice"));
         }
         if row.end_ns < latest_start_ns {
-            return Err(format!("operation {id} was over before one that comes earlier in the order began"));
+            return Err(format!(
+                "operation {id} completed before one of its predecessors in the linearization was invoked"
+            ));
         }
         latest_start_ns = latest_start_ns.max(row.start_ns);
-        if !object.apply(row.call) {
-            return Err(format!("operation {id} cannot have seen what it saw"));
+        if !register.apply(row.call) {
+            return Err(format!("the response of operation {id} is illegal at its position in the linearization"));
         }
     }
     let missing = (0..columns.len()).find(|at| {
         let row = columns.row(*at);
-        row.key == key && row.ending == Ending::Ok && !taken[*at]
+        row.key == key && row.completion == CompletionType::Ok && !listed[*at]
     });
     missing.map_or(Ok(()), |at| Err(format!("operation {} was acknowledged but is not listed", columns.ids[at])))
 }
 
-/// Confirms that no order of the whole history exists. It looks only at the witness's operations; and for uniqueness,
-/// and for operations that were left out, at the other writes.
+/// Verifies that `witness` proves the history non-linearizable.
+///
+/// Examines only the witness's operations, plus the key's other writes to check for uniqueness and omissions.
 ///
 /// # Errors
-/// Why the witness does not prove that, or that the proof took too long.
-pub fn refutes(columns: &Columns, witness: &Witness) -> Result<(), Unconfirmed> {
+/// Returns an error if the witness is invalid or exceeds the verifier's budget.
+pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<(), VerifyError> {
     let key = witness.key.0;
-    let mut rows: Vec<Row> = Vec::new();
+    let mut rows: Vec<OperationRow> = Vec::new();
     for id in &witness.operations {
-        let row = columns.row(columns.find(*id).ok_or(format!("there is no operation {id}"))?);
-        if row.key != key || row.ending == Ending::Fail || rows.iter().any(|row| row.id == *id) {
-            return Err(format!("operation {id} is of another key, did not happen, or is listed twice").into());
+        let row = columns.row(columns.index_of(*id).ok_or(format!("there is no operation {id}"))?);
+        if row.key != key || row.completion == CompletionType::Fail || rows.iter().any(|row| row.id == *id) {
+            return Err(format!("operation {id} is on another key, failed, or is listed twice").into());
         }
         rows.push(row);
     }
-    // A read of unknown outcome says nothing, whatever its line claims that it saw.
-    let says_nothing = |row: &Row| row.ending == Ending::Fail || (row.ending == Ending::Info && !may_write(row));
-    let rest: Vec<Row> = columns.rows().filter(|row| row.key == key && !says_nothing(row)).collect();
+    // An indeterminate read constrains nothing, regardless of its recorded result.
+    let is_irrelevant = |row: &OperationRow| {
+        row.completion == CompletionType::Fail || (row.completion == CompletionType::Info && !may_write(row))
+    };
+    let all: Vec<OperationRow> = columns.rows().filter(|row| row.key == key && !is_irrelevant(row)).collect();
     match &witness.reason {
-        Reason::TooFewDeletes { needs, deletes, lives } => {
-            deletes::too_few(&rows, &rest, needs, deletes, lives).map_err(Unconfirmed::from)
+        WitnessReason::TooFewDeletes { needs, deletes, lifetimes } => {
+            deletes::verify_too_few_deletes(&rows, &all, needs, deletes, lifetimes).map_err(VerifyError::from)
         }
-        Reason::NoOrder { since, until_ns, .. } => exhaustive::refutes(columns, &rows, &rest, *since, *until_ns),
-        _ => before::contradicts(&rows, &rest).map_err(Unconfirmed::from),
+        WitnessReason::NoLinearization { since, until_ns, .. } => {
+            exhaustive::verify_no_linearization(columns, &rows, &all, *since, *until_ns)
+        }
+        _ => precedence::verify_contradiction(&rows, &all).map_err(VerifyError::from),
     }
 }
 
-/// The sequential object: one key.
+/// The sequential specification of one key, used as a reference by the verifier.
 #[derive(Debug, Clone)]
-pub struct Object {
-    /// What the key holds.
+pub struct ReferenceRegister {
+    /// The current value, or `None` if the key is absent.
     pub state: Option<u64>,
-    labels: Labels,
+    labels: LabelTable,
 }
 
-impl Object {
-    /// The object before every operation. `labels` give the texts that appends work on.
-    pub fn new(labels: Labels) -> Self {
-        Object { state: None, labels }
+impl ReferenceRegister {
+    /// Creates an absent register. `labels` holds the strings that appends operate on.
+    pub fn new(labels: LabelTable) -> Self {
+        ReferenceRegister { state: None, labels }
     }
 
-    /// Performs an operation, unless it cannot give its answer in this state. Returns whether it could.
-    pub fn apply(&mut self, call: Call) -> bool {
-        let (fits, next) = match call {
-            Call::Get(out) => (out == self.state, self.state),
-            Call::Put(value) => (true, Some(value)),
-            Call::Delete => (true, None),
-            Call::DeleteTold { found } => (found == self.state.is_some(), None),
-            Call::Cas { expected, new } => (self.state == expected, Some(new)),
-            Call::CasMismatch { expected, found, .. } => {
+    /// Applies `call` if its response is legal in the current state, and returns whether it was.
+    pub fn apply(&mut self, call: RegisterCall) -> bool {
+        let (is_legal, next) = match call {
+            RegisterCall::Get(out) => (out == self.state, self.state),
+            RegisterCall::Put(value) => (true, Some(value)),
+            RegisterCall::Delete => (true, None),
+            RegisterCall::DeleteWithResult { found } => (found == self.state.is_some(), None),
+            RegisterCall::Cas { expected, new } => (self.state == expected, Some(new)),
+            RegisterCall::CasMismatch { expected, found, .. } => {
                 (self.state != expected && found.is_none_or(|found| self.state == found), self.state)
             }
-            Call::Append(text) => (true, Some(self.append(text))),
+            RegisterCall::Append(text) => (true, Some(self.append(text))),
         };
-        if fits {
+        if is_legal {
             self.state = next;
         }
-        fits
+        is_legal
     }
 
     fn append(&mut self, text: u64) -> u64 {
         let longer =
-            self.state.map(|held| self.labels.spelling(held)).unwrap_or_default() + &self.labels.spelling(text);
-        self.labels.text(&longer)
+            self.state.map(|held| self.labels.raw_text(held)).unwrap_or_default() + &self.labels.raw_text(text);
+        self.labels.intern_text(&longer)
     }
 }
 
-/// The state that an operation saw: `Some(None)` is absence. A cas that did not match may only know what it did not
-/// see.
-fn seen(row: &Row) -> Option<Option<u64>> {
+/// Returns the state that an operation observed, where `Some(None)` is absence. A failed cas may not report a state.
+fn observed_state(row: &OperationRow) -> Option<Option<u64>> {
     match row.call {
-        Call::Get(out) => Some(out),
-        Call::Cas { expected, .. } => Some(expected),
-        Call::CasMismatch { found, .. } => found,
-        Call::DeleteTold { found: false } => Some(None),
-        Call::DeleteTold { found: true } | Call::Put(_) | Call::Delete | Call::Append(_) => None,
+        RegisterCall::Get(out) => Some(out),
+        RegisterCall::Cas { expected, .. } => Some(expected),
+        RegisterCall::CasMismatch { found, .. } => found,
+        RegisterCall::DeleteWithResult { found: false } => Some(None),
+        RegisterCall::DeleteWithResult { found: true }
+        | RegisterCall::Put(_)
+        | RegisterCall::Delete
+        | RegisterCall::Append(_) => None,
     }
 }
 
-/// The state that an operation wrote: `Some(None)` is absence.
-fn wrote(row: &Row) -> Option<Option<u64>> {
+/// Returns the state that an operation wrote, where `Some(None)` is absence.
+fn written_state(row: &OperationRow) -> Option<Option<u64>> {
     match row.call {
-        Call::Put(value) | Call::Cas { new: value, .. } => Some(Some(value)),
-        Call::Delete | Call::DeleteTold { found: true } => Some(None),
-        Call::Get(_) | Call::CasMismatch { .. } | Call::DeleteTold { found: false } | Call::Append(_) => None,
+        RegisterCall::Put(value) | RegisterCall::Cas { new: value, .. } => Some(Some(value)),
+        RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => Some(None),
+        RegisterCall::Get(_)
+        | RegisterCall::CasMismatch { .. }
+        | RegisterCall::DeleteWithResult { found: false }
+        | RegisterCall::Append(_) => None,
     }
 }
 
-/// Whether an operation can change what the key holds.
-fn may_write(row: &Row) -> bool {
-    wrote(row).is_some() || matches!(row.call, Call::Append(_))
+/// Returns `true` if the operation can change the key's value.
+fn may_write(row: &OperationRow) -> bool {
+    written_state(row).is_some() || matches!(row.call, RegisterCall::Append(_))
 }
 
-/// Whether one operation was over before the other began.
-fn precedes(one: &Row, other: &Row) -> bool {
-    one.end_ns != NEVER_NS && one.end_ns < other.start_ns
+/// Returns `true` if `first` completed before `second` was invoked.
+fn precedes(first: &OperationRow, second: &OperationRow) -> bool {
+    first.end_ns != NEVER_NS && first.end_ns < second.start_ns
 }

@@ -1,163 +1,172 @@
-//! A first-in, first-out queue. Its fast checker is in `patterns`.
+//! The FIFO queue model. Its specialized checker is in `patterns`.
 
 mod patterns;
 
-use super::events::{NamedModel, Object, only_acknowledged};
+use super::named_model::{KeyEvents, NamedModel, only_acknowledged};
 use super::timeline::Timeline;
-use crate::history::columns::Ending;
+use crate::history::columns::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Finding, Invocation, Model};
-use patterns::{Observed, Said};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Invocation, Model, ModelVerdict};
+use patterns::{QueueHistory, QueueOps};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, VecDeque};
 
-/// A queue from which each item comes out once, in the order in which they went in. A dequeue whose answer was lost may have
-/// taken one.
+/// A model of a FIFO queue in which each item is dequeued exactly once. A dequeue whose response was lost may have
+/// removed an item.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Queue;
 
-/// What a [`Queue`] is asked.
+/// A request to a [`Queue`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QueueOp {
-    /// Put an item in. The check is fastest if each is put in once.
+    /// Adds an item at the back. Checking is fastest if all items are distinct.
     Enqueue(u64),
-    /// Take the first item out.
+    /// Removes the item at the front.
     Dequeue,
 }
 
-/// What a [`Queue`] answers.
+/// A response from a [`Queue`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum QueueAnswer {
-    /// The item is in the queue.
+pub enum QueueResponse {
+    /// The item was enqueued.
     Enqueued,
-    /// This item was taken out.
+    /// The item that was dequeued.
     Item(u64),
-    /// There was nothing to take.
+    /// The queue was empty.
     Empty,
 }
 
 impl Model for Queue {
     type State = VecDeque<u64>;
     type Op = QueueOp;
-    type Ret = QueueAnswer;
+    type Ret = QueueResponse;
 
     fn initial(&self) -> VecDeque<u64> {
         VecDeque::new()
     }
 
-    fn step(&self, queue: &VecDeque<u64>, op: &QueueOp, ret: Option<&QueueAnswer>) -> Option<VecDeque<u64>> {
+    fn step(&self, queue: &VecDeque<u64>, op: &QueueOp, ret: Option<&QueueResponse>) -> Option<VecDeque<u64>> {
         let mut after = queue.clone();
-        let answer = match op {
+        let response = match op {
             QueueOp::Enqueue(item) => {
                 after.push_back(*item);
-                QueueAnswer::Enqueued
+                QueueResponse::Enqueued
             }
-            QueueOp::Dequeue => after.pop_front().map_or(QueueAnswer::Empty, QueueAnswer::Item),
+            QueueOp::Dequeue => after.pop_front().map_or(QueueResponse::Empty, QueueResponse::Item),
         };
-        ret.is_none_or(|ret| *ret == answer).then_some(after)
+        ret.is_none_or(|ret| *ret == response).then_some(after)
     }
 
-    fn fast_check(&self, history: &[Invocation<&QueueOp, &QueueAnswer>], budget: Budget) -> Option<Finding> {
-        let mut said = Said::default();
+    fn fast_check(
+        &self,
+        history: &[Invocation<&QueueOp, &QueueResponse>],
+        budget: SearchBudget,
+    ) -> Option<ModelVerdict> {
+        let mut ops = QueueOps::default();
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
-                (QueueOp::Enqueue(item), None | Some(QueueAnswer::Enqueued)) => {
-                    said.enqueues.push((at, said.values.typed(*item)))
+                (QueueOp::Enqueue(item), None | Some(QueueResponse::Enqueued)) => {
+                    ops.enqueues.push((at, ops.values.intern_u64(*item)))
                 }
-                (QueueOp::Dequeue, Some(QueueAnswer::Item(item))) => {
-                    said.dequeues.push((at, 0, said.values.typed(*item)))
+                (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => {
+                    ops.dequeues.push((at, 0, ops.values.intern_u64(*item)))
                 }
-                (QueueOp::Dequeue, Some(QueueAnswer::Empty)) => said.empty.push((at, 0)),
-                (QueueOp::Dequeue, None) => said.takers.push(at),
+                (QueueOp::Dequeue, Some(QueueResponse::Empty)) => ops.empty.push((at, 0)),
+                (QueueOp::Dequeue, None) => ops.indeterminate_dequeues.push(at),
                 _ => return None,
             }
         }
-        Some(Observed { timeline: &Timeline::new(history), said: &said }.check(budget))
+        Some(QueueHistory { timeline: &Timeline::new(history), ops: &ops }.check(budget))
     }
 }
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "queue",
-    object: "a first-in, first-out queue",
-    promise: "linearizable",
+    slot: "a first-in, first-out queue",
+    consistency: "linearizable",
     operations: &["enqueue", "dequeue", "drain"],
-    is_sure: |operations: &[RawOperation]| only_acknowledged(operations, "enqueue"),
-    judge,
+    is_unambiguous: |operations: &[RawOperation]| only_acknowledged(operations, "enqueue"),
+    check_events,
 };
 
-fn read(object: &Object) -> Result<Said, FormatError> {
-    let mut said = Said::default();
-    for (at, operation) in object.operations.iter().enumerate() {
-        match (&*operation.f, operation.ending, &operation.told) {
-            ("enqueue", ending, _) => {
-                let value = said.values.number(operation.given());
-                match ending {
-                    Ending::Fail => drop(said.refused.insert(value, at)),
-                    Ending::Ok | Ending::Info => said.enqueues.push((at, value)),
+fn parse_events(events: &KeyEvents) -> Result<QueueOps, FormatError> {
+    let mut ops = QueueOps::default();
+    for (at, operation) in events.operations.iter().enumerate() {
+        match (&*operation.f, operation.completion, &operation.result) {
+            ("enqueue", completion, _) => {
+                let value = ops.values.intern_edn(operation.update_value());
+                match completion {
+                    CompletionType::Fail => drop(ops.failed.insert(value, at)),
+                    CompletionType::Ok | CompletionType::Info => ops.enqueues.push((at, value)),
                 }
             }
-            (_, Ending::Fail, _) => {}
-            ("dequeue", Ending::Info, _) => said.takers.push(at),
-            ("dequeue", Ending::Ok, Edn::Nil) => said.empty.push((at, 0)),
-            ("dequeue", Ending::Ok, value) => {
-                let value = said.values.number(value);
-                said.dequeues.push((at, 0, value));
+            (_, CompletionType::Fail, _) => {}
+            ("dequeue", CompletionType::Info, _) => ops.indeterminate_dequeues.push(at),
+            ("dequeue", CompletionType::Ok, Edn::Nil) => ops.empty.push((at, 0)),
+            ("dequeue", CompletionType::Ok, value) => {
+                let value = ops.values.intern_edn(value);
+                ops.dequeues.push((at, 0, value));
             }
-            (_, Ending::Info, _) => said.drains.push(at),
-            (_, Ending::Ok, Edn::Vector(drained)) => {
-                for (turn, value) in (0..).zip(drained) {
-                    let value = said.values.number(value);
-                    said.dequeues.push((at, turn, value));
+            (_, CompletionType::Info, _) => ops.indeterminate_drains.push(at),
+            (_, CompletionType::Ok, Edn::Vector(drained)) => {
+                for (ordinal, value) in (0..).zip(drained) {
+                    let value = ops.values.intern_edn(value);
+                    ops.dequeues.push((at, ordinal, value));
                 }
-                said.empty.push((at, drained.len() as u32));
-                said.drained.push(at);
+                ops.empty.push((at, drained.len() as u32));
+                ops.drained.push(at);
             }
-            (_, Ending::Ok, Edn::Nil) => {
-                said.empty.push((at, 0));
-                said.drained.push(at);
+            (_, CompletionType::Ok, Edn::Nil) => {
+                ops.empty.push((at, 0));
+                ops.drained.push(at);
             }
-            (_, Ending::Ok, other) => {
-                return object.refuse(at, format!("a drain answers a list of values, not {}", other.spelt()));
+            (_, CompletionType::Ok, other) => {
+                return events.reject(
+                    at,
+                    format!("expected a drain to return a list of values, found {}", other.to_edn_string()),
+                );
             }
         }
     }
-    Ok(said)
+    Ok(ops)
 }
 
-fn judge(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    let said = read(object)?;
-    if let Some(at) = several_at_once(object) {
-        let told = object.operations[at].told.spelt();
-        let cure = match told.as_str() {
-            "[]" => "if the queue was empty, answer nil",
-            _ => "if this dequeue took several, write a dequeue for each",
+fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    let ops = parse_events(events)?;
+    if let Some(at) = find_batched_dequeue(events) {
+        let result = events.operations[at].result.to_edn_string();
+        let hint = match result.as_str() {
+            "[]" => "if the queue was empty, return nil",
+            _ => "if this dequeue removed several values, write one dequeue for each",
         };
-        let reason = format!("nobody enqueued {told} as one value: {cure}");
-        return object.refuse(at, reason);
+        let reason = format!("{result} was never enqueued as a single value; {hint}");
+        return events.reject(at, reason);
     }
-    Ok(Observed { timeline: object, said: &said }.check(budget))
+    Ok(QueueHistory { timeline: events, ops: &ops }.check(budget))
 }
 
-/// A dequeue that answers a list of what was enqueued one by one.
-fn several_at_once(object: &Object) -> Option<usize> {
-    let lists = (0..object.operations.len()).filter_map(|at| match &object.operations[at] {
-        RawOperation { f, ending: Ending::Ok, told: told @ Edn::Vector(values), .. } if &**f == "dequeue" => {
-            Some((at, told, values))
+/// Finds a dequeue that returns a list of values that were enqueued individually.
+fn find_batched_dequeue(events: &KeyEvents) -> Option<usize> {
+    let lists = (0..events.operations.len()).filter_map(|at| match &events.operations[at] {
+        RawOperation { f, completion: CompletionType::Ok, result: result @ Edn::Vector(values), .. }
+            if &**f == "dequeue" =>
+        {
+            Some((at, result, values))
         }
         _ => None,
     });
     let mut lists = lists.peekable();
     lists.peek()?;
-    let enqueues = object.operations.iter().filter(|operation| &*operation.f == "enqueue");
-    let enqueued: BTreeSet<&Edn> = enqueues.map(|enqueue| enqueue.given()).collect();
+    let enqueues = events.operations.iter().filter(|operation| &*operation.f == "enqueue");
+    let enqueued: BTreeSet<&Edn> = enqueues.map(|enqueue| enqueue.update_value()).collect();
     lists
-        .find(|(_, told, values)| !enqueued.contains(told) && values.iter().all(|value| enqueued.contains(value)))
+        .find(|(_, result, values)| !enqueued.contains(result) && values.iter().all(|value| enqueued.contains(value)))
         .map(|(at, ..)| at)
 }
 
-/// The same by search alone.
+/// Checks the events using only the search.
 #[cfg(test)]
-pub(super) fn searched(object: &Object, budget: Budget) -> Result<Finding, FormatError> {
-    Ok(Observed { timeline: object, said: &read(object)? }.search(budget))
+pub(super) fn check_by_search(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
+    Ok(QueueHistory { timeline: events, ops: &parse_events(events)? }.search(budget))
 }

@@ -1,119 +1,129 @@
-//! The fast checker of queues: what is enqueued comes out once, in order, and nothing else does.
+//! The specialized queue checker: enqueued values are dequeued once and in order, and nothing else is dequeued.
 //!
-//! Where each value is enqueued once, an order exists unless one of these shows that there is none, and that takes
-//! O(n log n) to find out:
+//! If each value is enqueued once, a linearization exists unless one of these patterns occurs, and finding them takes
+//! O(n log n) time:
 //!
-//! * a value comes out that nobody enqueued, or twice, or before its enqueue begins;
-//! * `a` was in the queue before the enqueue of `b` began, and `b` came out before anybody began to dequeue `a`;
-//! * somebody found the queue empty, and at each moment until the answer some value was certainly in it.
+//! * A value is dequeued without being enqueued, is dequeued twice, or is dequeued before its enqueue is invoked.
+//! * `a` was in the queue before the enqueue of `b` was invoked, and `b` was dequeued before any dequeue of `a` was
+//!   invoked.
+//! * A dequeue found the queue empty, although at every instant of its interval some value was certainly in the queue.
 //!
-//! Sources: Henzinger, Sezgin & Vafeiadis, "Aspect-Oriented Linearizability Proofs", CONCUR 2013, section 3, for the patterns;
-//! Lee & Mathur, "Efficient Decrease-and-Conquer Linearizability Monitoring", arXiv 2410.04581, and Abdulla et al.,
-//! "Efficient Linearizability Monitoring", arXiv 2509.17795, for queues in O(n log n). Why pairs suffice: an enqueue's interval
-//! never contradicts another's and neither does a dequeue's, so a circle of both has a circle of two in it.
+//! Checking pairs is sufficient: the real-time orders of enqueues and of dequeues are each interval orders, so any
+//! cycle in their union contains a cycle of length two.
 //!
-//! A `drain` dequeues until it finds the queue empty. A dequeue of unknown outcome may have taken any one value: it is given
-//! to those that must be out soonest. Repeated values are left to the search. Jepsen's `total-queue` asks for no order.
+//! A `drain` dequeues until the queue is empty. An indeterminate dequeue may have removed any one value, and is
+//! assigned to the value with the earliest deadline. Repeated values are left to the search. By comparison, Jepsen's
+//! `total-queue` checker ignores order.
+//!
+//! Sources: Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented Linearizability Proofs", CONCUR 2013, section 3, for the
+//! patterns; Lee and Mathur, "Efficient Decrease-and-Conquer Linearizability Monitoring", arXiv 2410.04581, and Abdulla
+//! et al., "Efficient Linearizability Monitoring", arXiv 2509.17795, for the O(n log n) bound.
 
-use crate::linearizability::Budget;
-use crate::linearizability::model::{Evidence, Finding, Model};
-use crate::models::order::{self, Call};
-use crate::models::timeline::{Timeline, Values};
+use crate::linearizability::SearchBudget;
+use crate::linearizability::model::{Model, ModelVerdict, ViolationEvidence};
+use crate::models::search::{self, IndexedCall};
+use crate::models::timeline::{Timeline, ValueInterner};
 use crate::sort::ColdSort;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Of the values that were in the queue one after another, while somebody found it empty, so many are told.
-const TOLD: usize = 3;
+/// The maximum number of values to list when explaining why the queue was not empty.
+const MAX_LISTED_ITEMS: usize = 3;
 
-/// What operations have said, by number of value.
+/// The operations of a queue history, with interned values.
 #[derive(Default)]
-pub(super) struct Said {
-    pub values: Values,
-    /// Operation and value. Those that failed are in `refused`.
+pub(super) struct QueueOps {
+    pub values: ValueInterner,
+    /// The enqueues that did not fail, as `(operation, value)`.
     pub enqueues: Vec<(usize, u32)>,
-    pub refused: BTreeMap<u32, usize>,
-    /// Operation, its how manieth dequeue it was, and the value.
+    pub failed: BTreeMap<u32, usize>,
+    /// The dequeues, as `(operation, ordinal within a drain, value)`.
     pub dequeues: Vec<(usize, u32, u32)>,
-    /// Operations that found the queue empty, after so many dequeues of their own.
+    /// The operations that found the queue empty, each with the number of values that it dequeued first.
     pub empty: Vec<(usize, u32)>,
-    /// Drains that were acknowledged.
+    /// The acknowledged drains.
     pub drained: Vec<usize>,
-    /// Dequeues of unknown outcome.
-    pub takers: Vec<usize>,
-    /// Drains of unknown outcome, each of which may have taken everything.
-    pub drains: Vec<usize>,
+    /// The indeterminate dequeues.
+    pub indeterminate_dequeues: Vec<usize>,
+    /// The indeterminate drains, each of which may have removed everything.
+    pub indeterminate_drains: Vec<usize>,
 }
 
-/// Why values do not become items.
-enum Unfit {
-    Wrong(Evidence),
+/// The reason that values cannot be paired into items.
+enum PairingError {
+    Violation(ViolationEvidence),
     /// A value was enqueued twice.
     Repeated,
 }
 
-/// A value that was in the queue, or may have been.
+/// A value that was, or may have been, in the queue.
 #[derive(Debug, Clone, Copy)]
 struct Item {
     value: u32,
     enqueue: usize,
-    /// The operation that took it out, and its how manieth dequeue this was.
+    /// The operation that dequeued the value, and the value's ordinal within that operation.
     dequeue: Option<(usize, u32)>,
-    /// It got in between these two instants.
+    /// The interval in which the value entered the queue.
     in_from: u64,
     in_by: u64,
-    /// And out between these.
+    /// The interval in which the value left the queue.
     out_from: u64,
     out_by: u64,
 }
 
-pub(super) struct Observed<'a> {
+pub(super) struct QueueHistory<'a> {
     pub timeline: &'a Timeline<'a>,
-    pub said: &'a Said,
+    pub ops: &'a QueueOps,
 }
 
-impl Observed<'_> {
-    pub(crate) fn check(&self, budget: Budget) -> Finding {
-        if self.said.dequeues.is_empty() && self.said.empty.is_empty() {
-            return Finding::Undecided("no dequeue was answered, so nothing shows what the queue did".to_owned());
+impl QueueHistory<'_> {
+    pub(crate) fn check(&self, budget: SearchBudget) -> ModelVerdict {
+        if self.ops.dequeues.is_empty() && self.ops.empty.is_empty() {
+            return ModelVerdict::Inconclusive(
+                "no dequeue was acknowledged, so the behaviour of the queue was not observed".to_owned(),
+            );
         }
-        let mut finding = match self.items().map(|items| self.decide(items)) {
-            Ok(Some(Ok(()))) => Finding::Holds,
-            Ok(Some(Err(evidence))) | Err(Unfit::Wrong(evidence)) => Finding::Broken(vec![evidence]),
-            Ok(None) | Err(Unfit::Repeated) => self.search(budget),
+        let mut verdict = match self.items().map(|items| self.decide(items)) {
+            Ok(Some(Ok(()))) => ModelVerdict::Valid,
+            Ok(Some(Err(evidence))) | Err(PairingError::Violation(evidence)) => ModelVerdict::Invalid(vec![evidence]),
+            Ok(None) | Err(PairingError::Repeated) => self.search(budget),
         };
-        if let Finding::Broken(evidence) = &mut finding {
-            evidence.iter_mut().for_each(|shown| shown.explained_by = self.without_order());
+        if let ModelVerdict::Invalid(evidence) = &mut verdict {
+            evidence.iter_mut().for_each(|item| item.explained_by = self.weaker_model());
         }
-        finding
+        verdict
     }
 
-    fn items(&self) -> Result<Vec<Item>, Unfit> {
-        let (timeline, said) = (self.timeline, self.said);
-        let mut enqueues: Vec<Vec<usize>> = vec![Vec::new(); said.values.names.len()];
-        said.enqueues.iter().for_each(|(at, value)| enqueues[*value as usize].push(*at));
-        let mut dequeues: Vec<Vec<(usize, u32)>> = vec![Vec::new(); said.values.names.len()];
-        said.dequeues.iter().for_each(|(at, turn, value)| dequeues[*value as usize].push((*at, *turn)));
+    fn items(&self) -> Result<Vec<Item>, PairingError> {
+        let (timeline, ops) = (self.timeline, self.ops);
+        let mut enqueues: Vec<Vec<usize>> = vec![Vec::new(); ops.values.names.len()];
+        ops.enqueues.iter().for_each(|(at, value)| enqueues[*value as usize].push(*at));
+        let mut dequeues: Vec<Vec<(usize, u32)>> = vec![Vec::new(); ops.values.names.len()];
+        ops.dequeues.iter().for_each(|(at, ordinal, value)| dequeues[*value as usize].push((*at, *ordinal)));
         for (value, (enqueues, dequeues)) in (0..).zip(enqueues.iter().zip(&dequeues)) {
             if dequeues.len() > enqueues.len() {
-                return Err(Unfit::Wrong(self.too_often(value, enqueues, dequeues)));
+                return Err(PairingError::Violation(self.too_often(value, enqueues, dequeues)));
             }
         }
         if enqueues.iter().any(|enqueues| enqueues.len() > 1) {
-            return Err(Unfit::Repeated);
+            return Err(PairingError::Repeated);
         }
         let mut items = Vec::new();
         for (value, (enqueues, dequeues)) in (0..).zip(enqueues.iter().zip(&dequeues)) {
             let Some(&enqueue) = enqueues.first() else { continue };
             let dequeue = dequeues.first().copied();
-            // What nobody saw and nobody acknowledged need not have happened.
+            // An enqueue that was neither observed nor acknowledged need not have taken effect.
             if dequeue.is_none() && timeline.end(enqueue) == u64::MAX {
                 continue;
             }
             let (out_from, out_by) =
-                dequeue.map_or((u64::MAX, u64::MAX), |(at, _)| (timeline.begin(at), timeline.end(at)));
-            let in_from = timeline.begin(enqueue);
+                dequeue.map_or((u64::MAX, u64::MAX), |(at, _)| (timeline.start(at), timeline.end(at)));
+            let in_from = timeline.start(enqueue);
             if out_by < in_from {
-                return Err(Unfit::Wrong(self.too_early(value, enqueue, dequeue.expect("it has an end").0)));
+                return Err(PairingError::Violation(self.too_early(
+                    value,
+                    enqueue,
+                    dequeue.expect("a bounded interval implies a dequeue").0,
+                )));
             }
             let in_by = timeline.end(enqueue).min(out_by);
             items.push(Item { value, enqueue, dequeue, in_from, in_by, out_from: out_from.max(in_from), out_by });
@@ -121,16 +131,16 @@ impl Observed<'_> {
         Ok(items)
     }
 
-    /// Whether there is an order; `None` if that is not decided here.
-    fn decide(&self, mut items: Vec<Item>) -> Option<Result<(), Evidence>> {
-        let (timeline, said) = (self.timeline, self.said);
+    /// Checks the items for violations. Returns `None` if the search must decide.
+    fn decide(&self, mut items: Vec<Item>) -> Option<Result<(), ViolationEvidence>> {
+        let (timeline, ops) = (self.timeline, self.ops);
         let Some(evidence) = self.contradiction(&items) else { return Some(Ok(())) };
-        let takers: Vec<u64> = said.takers.iter().map(|at| timeline.begin(*at)).collect();
-        let drained_from = said.drains.iter().map(|at| timeline.begin(*at)).min();
-        let Some(earliest) = takers.iter().copied().chain(drained_from).min() else { return Some(Err(evidence)) };
-        // More than this no dequeue of unknown outcome can help.
-        let helped: Vec<Item> = items.iter().map(|item| item.taken_from(earliest)).collect();
-        if let Some(evidence) = self.contradiction(&helped) {
+        let dequeuers: Vec<u64> = ops.indeterminate_dequeues.iter().map(|at| timeline.start(*at)).collect();
+        let drained_from = ops.indeterminate_drains.iter().map(|at| timeline.start(*at)).min();
+        let Some(earliest) = dequeuers.iter().copied().chain(drained_from).min() else { return Some(Err(evidence)) };
+        // Assume the best case: indeterminate dequeues remove every remaining item as early as possible.
+        let best_case: Vec<Item> = items.iter().map(|item| item.taken_from(earliest)).collect();
+        if let Some(evidence) = self.contradiction(&best_case) {
             return Some(Err(evidence));
         }
         let deadlines = self.deadlines(&items);
@@ -139,24 +149,25 @@ impl Observed<'_> {
             .filter(|item| drained_from.is_none_or(|from| from > deadlines[*item]))
             .collect();
         due.cold_sort_by_key(|item| deadlines[*item]);
-        for (place, item) in due.iter().enumerate() {
-            match takers.get(place).filter(|from| **from <= deadlines[*item]) {
+        for (position, item) in due.iter().enumerate() {
+            match dequeuers.get(position).filter(|from| **from <= deadlines[*item]) {
                 Some(from) => items[*item] = items[*item].taken_from(*from),
-                None => return Some(Err(self.too_few_takers(evidence, place + 1, place))),
+                None => return Some(Err(self.too_few_dequeues(evidence, position + 1, position))),
             }
         }
         if let Some(from) = drained_from {
             let rest = |item: &Item| if item.out_from == u64::MAX { item.taken_from(from) } else { *item };
             items = items.iter().map(rest).collect();
         }
-        // Who takes what may be chosen better.
+        // If a contradiction remains, a different assignment of dequeues might avoid it.
         self.contradiction(&items).is_none().then_some(Ok(()))
     }
 
-    /// By when each item must be out, as far as single pairs show it.
+    /// Returns the time by which each item must be dequeued, considering only pairs of operations.
     fn deadlines(&self, items: &[Item]) -> Vec<u64> {
-        // What came out, or was not there, when: by the instant after which it tells of everything that was in before.
-        let emptied = self.said.empty.iter().map(|(at, _)| (self.timeline.begin(*at), self.timeline.end(*at)));
+        // Each item or empty result, as `(start, deadline)`: every item enqueued before `start` must be dequeued by
+        // `deadline`.
+        let emptied = self.ops.empty.iter().map(|(at, _)| (self.timeline.start(*at), self.timeline.end(*at)));
         let mut limits: Vec<(u64, u64)> = items.iter().map(|item| (item.in_from, item.out_by)).chain(emptied).collect();
         limits.cold_sort();
         for at in (1..limits.len()).rev() {
@@ -166,35 +177,35 @@ impl Observed<'_> {
         items.iter().map(|item| limits.get(after(item.in_by)).map_or(u64::MAX, |limit| limit.1)).collect()
     }
 
-    /// The first contradiction, if nothing else was enqueued or dequeued.
-    fn contradiction(&self, items: &[Item]) -> Option<Evidence> {
-        self.overtaken(items).or_else(|| self.drained_in_disorder(items)).or_else(|| self.never_empty(items))
+    /// Returns the first contradiction, assuming that nothing else was enqueued or dequeued.
+    fn contradiction(&self, items: &[Item]) -> Option<ViolationEvidence> {
+        self.overtaken(items).or_else(|| self.overtaken_in_drain(items)).or_else(|| self.never_empty(items))
     }
 
-    /// An item that was in before another one's enqueue began, and was still in when that one was out.
-    fn overtaken(&self, items: &[Item]) -> Option<Evidence> {
-        let (mut by_end, mut by_begin): (Vec<&Item>, Vec<&Item>) = (items.iter().collect(), items.iter().collect());
+    /// Finds an item that was enqueued before another, but was still in the queue after the other was dequeued.
+    fn overtaken(&self, items: &[Item]) -> Option<ViolationEvidence> {
+        let (mut by_end, mut by_start): (Vec<&Item>, Vec<&Item>) = (items.iter().collect(), items.iter().collect());
         by_end.cold_sort_by_key(|item| item.in_by);
-        by_begin.cold_sort_by_key(|item| item.in_from);
+        by_start.cold_sort_by_key(|item| item.in_from);
         let mut before = by_end.into_iter().peekable();
-        let mut stays: Option<&Item> = None;
-        for later in by_begin {
+        let mut last_out: Option<&Item> = None;
+        for later in by_start {
             while let Some(item) = before.next_if(|item| item.in_by < later.in_from) {
-                stays = stays.filter(|known| known.out_from >= item.out_from).or(Some(item));
+                last_out = last_out.filter(|known| known.out_from >= item.out_from).or(Some(item));
             }
-            if let Some(first) = stays.filter(|first| first.out_from > later.out_by) {
+            if let Some(first) = last_out.filter(|first| first.out_from > later.out_by) {
                 return Some(self.overtaking(first, later));
             }
         }
         None
     }
 
-    /// The same within one drain.
-    fn drained_in_disorder(&self, items: &[Item]) -> Option<Evidence> {
+    /// Finds an overtaken item within a single drain.
+    fn overtaken_in_drain(&self, items: &[Item]) -> Option<ViolationEvidence> {
         let mut drained: Vec<(usize, u32, &Item)> =
-            items.iter().filter_map(|item| item.dequeue.map(|(at, turn)| (at, turn, item))).collect();
-        drained.cold_sort_by_key(|(at, turn, _)| (*at, *turn));
-        drained.chunk_by(|one, other| one.0 == other.0).find_map(|chunk| {
+            items.iter().filter_map(|item| item.dequeue.map(|(at, ordinal)| (at, ordinal, item))).collect();
+        drained.cold_sort_by_key(|(at, ordinal, _)| (*at, *ordinal));
+        drained.chunk_by(|left, right| left.0 == right.0).find_map(|chunk| {
             let mut earliest: Option<&Item> = None;
             chunk.iter().rev().find_map(|(_, _, item)| {
                 if let Some(first) = earliest.filter(|first| first.in_by < item.in_from) {
@@ -206,239 +217,243 @@ impl Observed<'_> {
         })
     }
 
-    /// A moment at which the queue was found empty, though something was in it all the while.
-    fn never_empty(&self, items: &[Item]) -> Option<Evidence> {
+    /// Finds an operation that found the queue empty although it was non-empty throughout.
+    fn never_empty(&self, items: &[Item]) -> Option<ViolationEvidence> {
         let mut present: Vec<&Item> = items.iter().filter(|item| item.in_by < item.out_from).collect();
         present.cold_sort_by_key(|item| item.in_by);
-        // Stretches without a gap: the first item's place, where it begins and where it ends.
-        let mut stretches: Vec<(usize, u64, u64)> = Vec::new();
-        for (place, item) in present.iter().enumerate() {
-            match stretches.last_mut().filter(|stretch| item.in_by < stretch.2) {
-                Some(stretch) => stretch.2 = stretch.2.max(item.out_from),
-                None => stretches.push((place, item.in_by, item.out_from)),
+        // The maximal non-empty spans, as `(index of first item, start, end)`.
+        let mut spans: Vec<(usize, u64, u64)> = Vec::new();
+        for (position, item) in present.iter().enumerate() {
+            match spans.last_mut().filter(|span| item.in_by < span.2) {
+                Some(span) => span.2 = span.2.max(item.out_from),
+                None => spans.push((position, item.in_by, item.out_from)),
             }
         }
-        self.said.empty.iter().find_map(|&(at, _)| {
-            let (begin, end) = (self.timeline.begin(at), self.timeline.end(at));
-            let stretch = stretches.partition_point(|stretch| stretch.1 < begin).checked_sub(1)?;
-            let (first, _, until) = stretches[stretch];
+        self.ops.empty.iter().find_map(|&(at, _)| {
+            let (start, end) = (self.timeline.start(at), self.timeline.end(at));
+            let span = spans.partition_point(|span| span.1 < start).checked_sub(1)?;
+            let (first, _, until) = spans[span];
             (end < until).then(|| self.not_empty(at, &present[first..]))
         })
     }
 
-    /// A queue that promises less, if it would do. What comes out was enqueued, and what was acknowledged comes out before the
-    /// queue is found empty, as Jepsen's `total-queue` has it.
-    fn without_order(&self) -> Option<String> {
-        let (said, timeline) = (self.said, self.timeline);
-        let (mut enqueued, mut dequeued) = (vec![0; said.values.names.len()], vec![0; said.values.names.len()]);
-        said.enqueues.iter().for_each(|(_, value)| enqueued[*value as usize] += 1);
-        said.dequeues.iter().for_each(|(_, _, value)| dequeued[*value as usize] += 1);
-        let came_out = || enqueued.iter().zip(&dequeued).filter(|(_, out)| **out > 0);
-        let emptied = said.empty.iter().map(|(at, _)| timeline.begin(*at)).max().unwrap_or(0);
+    /// Describes Jepsen's `total-queue` model if the history satisfies it: every dequeued value was enqueued, and every
+    /// acknowledged value is dequeued before the queue is found empty.
+    fn weaker_model(&self) -> Option<String> {
+        let (ops, timeline) = (self.ops, self.timeline);
+        let (mut enqueued, mut dequeued) = (vec![0; ops.values.names.len()], vec![0; ops.values.names.len()]);
+        ops.enqueues.iter().for_each(|(_, value)| enqueued[*value as usize] += 1);
+        ops.dequeues.iter().for_each(|(_, _, value)| dequeued[*value as usize] += 1);
+        let delivered = || enqueued.iter().zip(&dequeued).filter(|(_, dequeued_count)| **dequeued_count > 0);
+        let emptied = ops.empty.iter().map(|(at, _)| timeline.start(*at)).max().unwrap_or(0);
         let is_missing = |(at, value): &&(usize, u32)| dequeued[*value as usize] == 0 && timeline.end(*at) < emptied;
-        let is_lost = said.drains.is_empty() && said.enqueues.iter().filter(is_missing).count() > said.takers.len();
-        if is_lost || came_out().any(|(within, _)| *within == 0) {
+        let is_lost = ops.indeterminate_drains.is_empty()
+            && ops.enqueues.iter().filter(is_missing).count() > ops.indeterminate_dequeues.len();
+        if is_lost || delivered().any(|(enqueued_count, _)| *enqueued_count == 0) {
             return None;
         }
-        let promise = match came_out().any(|(within, out)| out > within) {
-            true => "may hand out a value again: nothing is lost",
-            false => "promises no order: nothing is lost or comes out twice",
+        let guarantee = match delivered().any(|(enqueued_count, dequeued_count)| dequeued_count > enqueued_count) {
+            true => "may deliver a value more than once: nothing is lost",
+            false => "promises no order: nothing is lost or duplicated",
         };
-        Some(format!("a queue that {promise} (Jepsen's total-queue)"))
+        Some(format!("a queue that {guarantee} (Jepsen's total-queue)"))
     }
 
-    pub(crate) fn search(&self, budget: Budget) -> Finding {
-        if !self.said.drains.is_empty() {
-            return Finding::Undecided("a drain of unknown outcome may have taken anything".to_owned());
+    pub(crate) fn search(&self, budget: SearchBudget) -> ModelVerdict {
+        if !self.ops.indeterminate_drains.is_empty() {
+            return ModelVerdict::Inconclusive("an indeterminate drain may have removed anything".to_owned());
         }
         let calls = self.calls();
-        order::judge(&Fifo, self.timeline, &calls, budget)
+        search::check_calls(&Fifo, self.timeline, &calls, budget)
     }
 
-    fn calls(&self) -> Vec<Call<Op, Option<u32>>> {
-        let said = self.said;
+    fn calls(&self) -> Vec<IndexedCall<Op, Option<u32>>> {
+        let ops = self.ops;
         let acknowledged = |at: usize| self.timeline.is_ok(at).then_some(None);
         let enqueues =
-            said.enqueues.iter().map(|&(at, value)| Call { at, op: Op::Enqueue(value), ret: acknowledged(at) });
-        let dequeues = said.dequeues.iter().map(|&(at, turn, value)| (at, turn, Some(Some(value))));
-        let empty = said.empty.iter().map(|&(at, turn)| (at, turn, Some(None)));
-        let takers = said.takers.iter().map(|&at| (at, 0, None));
-        let dequeues = dequeues.chain(empty).chain(takers);
-        let is_drain = |at: usize| self.said.drained.binary_search(&at).is_ok();
-        let op = |at, turn| Op::Dequeue(is_drain(at).then_some((at, turn)));
-        enqueues.chain(dequeues.map(|(at, turn, ret)| Call { at, op: op(at, turn), ret })).collect()
+            ops.enqueues.iter().map(|&(at, value)| IndexedCall { at, op: Op::Enqueue(value), ret: acknowledged(at) });
+        let dequeues = ops.dequeues.iter().map(|&(at, ordinal, value)| (at, ordinal, Some(Some(value))));
+        let empty = ops.empty.iter().map(|&(at, ordinal)| (at, ordinal, Some(None)));
+        let dequeuers = ops.indeterminate_dequeues.iter().map(|&at| (at, 0, None));
+        let dequeues = dequeues.chain(empty).chain(dequeuers);
+        let is_drain = |at: usize| self.ops.drained.binary_search(&at).is_ok();
+        let op = |at, ordinal| Op::Dequeue(is_drain(at).then_some((at, ordinal)));
+        enqueues.chain(dequeues.map(|(at, ordinal, ret)| IndexedCall { at, op: op(at, ordinal), ret })).collect()
     }
 }
 
 impl Item {
-    /// The same, taken out at some time from `instant` on if nobody is known to have dequeued it.
+    /// Returns the item as if it were dequeued at or after `instant`, unless it has a known dequeue.
     fn taken_from(&self, instant: u64) -> Item {
         let is_left = self.dequeue.is_none();
         Item { out_from: if is_left { instant.max(self.in_from) } else { self.out_from }, ..*self }
     }
 }
 
-/// The sentences.
-impl Observed<'_> {
+/// Explanations of violations.
+impl QueueHistory<'_> {
     fn name(&self, value: u32) -> &str {
-        self.said.values.name(value)
+        self.ops.values.name(value)
     }
 
-    fn too_often(&self, value: u32, enqueues: &[usize], dequeues: &[(usize, u32)]) -> Evidence {
+    fn too_often(&self, value: u32, enqueues: &[usize], dequeues: &[(usize, u32)]) -> ViolationEvidence {
         let name = self.name(value);
-        let who = |at: usize| self.timeline.who(at);
+        let client = |at: usize| self.timeline.describe(at);
         let (last, _) = dequeues[dequeues.len() - 1];
         let mut operations = enqueues.to_vec();
         operations.extend(dequeues.iter().map(|(at, _)| *at));
-        let sentence = match (enqueues.len(), self.said.refused.get(&value)) {
-            (0, Some(refused)) => {
-                operations.push(*refused);
-                format!(
-                    "{} dequeued {name}, but {}, who was to enqueue it, was told that this failed",
-                    who(last),
-                    who(*refused)
-                )
+        let message = match (enqueues.len(), self.ops.failed.get(&value)) {
+            (0, Some(failed)) => {
+                operations.push(*failed);
+                format!("{} dequeued {name}, but its enqueue by {} had failed", client(last), client(*failed))
             }
-            (0, None) => format!("{} dequeued {name}, which nobody ever enqueued", who(last)),
+            (0, None) => format!("{} dequeued {name}, which was never enqueued", client(last)),
             (1, _) => format!(
-                "{name} came out twice: {} enqueued it once, and both {} and {} dequeued it",
-                who(enqueues[0]),
-                who(dequeues[0].0),
-                who(last)
+                "{name} was dequeued twice: {} enqueued it once, and both {} and {} dequeued it",
+                client(enqueues[0]),
+                client(dequeues[0].0),
+                client(last)
             ),
-            (times, _) => format!("{name} was enqueued {times} times and came out {} times", dequeues.len()),
+            (times, _) => format!("{name} was enqueued {times} times but dequeued {} times", dequeues.len()),
         };
-        Evidence::new(sentence, &operations)
+        ViolationEvidence::new(message, &operations)
     }
 
-    fn too_early(&self, value: u32, enqueue: usize, dequeue: usize) -> Evidence {
+    fn too_early(&self, value: u32, enqueue: usize, dequeue: usize) -> ViolationEvidence {
         let (name, timeline) = (self.name(value), self.timeline);
-        let sentence = format!(
-            "{} had dequeued {name} before {} began to enqueue it",
-            timeline.who(dequeue),
-            timeline.who(enqueue)
+        let message = format!(
+            "{} had dequeued {name} before {} started to enqueue it",
+            timeline.describe(dequeue),
+            timeline.describe(enqueue)
         );
-        Evidence::new(sentence, &[dequeue, enqueue])
+        ViolationEvidence::new(message, &[dequeue, enqueue])
     }
 
-    fn overtaking(&self, first: &Item, later: &Item) -> Evidence {
-        let who = |at: usize| self.timeline.who(at);
-        let (one, other) = (self.name(first.value), self.name(later.value));
-        let (taker, _) = later.dequeue.expect("it came out");
-        let mut operations = vec![first.enqueue, later.enqueue, taker];
-        let fate = match first.dequeue {
-            Some((at, _)) if at == taker => format!("{} got {other} first and {one} after it", who(at)),
+    fn overtaking(&self, first: &Item, later: &Item) -> ViolationEvidence {
+        let client = |at: usize| self.timeline.describe(at);
+        let (first_name, later_name) = (self.name(first.value), self.name(later.value));
+        let (dequeuer, _) = later.dequeue.expect("the overtaking item should have been dequeued");
+        let mut operations = vec![first.enqueue, later.enqueue, dequeuer];
+        let outcome = match first.dequeue {
+            Some((at, _)) if at == dequeuer => format!("{} received {later_name} before {first_name}", client(at)),
             Some((at, _)) => {
                 operations.push(at);
-                format!("{} had dequeued {other} before {} began to dequeue {one}", who(taker), who(at))
+                format!(
+                    "{} had dequeued {later_name} before {} started to dequeue {first_name}",
+                    client(dequeuer),
+                    client(at)
+                )
             }
-            None if self.said.takers.is_empty() => format!("{} dequeued {other}, and {one} never came out", who(taker)),
+            None if self.ops.indeterminate_dequeues.is_empty() => {
+                format!("{} dequeued {later_name}, and {first_name} was never dequeued", client(dequeuer))
+            }
             None => format!(
-                "{} dequeued {other}, and {one} never came out, nor can a dequeue of unknown outcome have taken it before",
-                who(taker)
+                "{} dequeued {later_name}, and {first_name} was never dequeued, nor can an indeterminate dequeue have \
+                 removed it earlier",
+                client(dequeuer)
             ),
         };
-        let sentence = format!(
-            "{one} was overtaken by {other}: {} had enqueued {one} before {} began to enqueue {other}, but {fate}",
-            who(first.enqueue),
-            who(later.enqueue)
+        let message = format!(
+            "{first_name} was overtaken by {later_name}: {} had enqueued {first_name} before {} started to enqueue {later_name}, but {outcome}",
+            client(first.enqueue),
+            client(later.enqueue)
         );
-        Evidence::new(sentence, &operations)
+        ViolationEvidence::new(message, &operations)
     }
 
-    /// `present` begins with the first item of the stretch.
-    fn not_empty(&self, at: usize, present: &[&Item]) -> Evidence {
-        let (begin, end) = (self.timeline.begin(at), self.timeline.end(at));
-        let who = |at: usize| self.timeline.who(at);
-        // As few as possible: of those that were in at an instant, the one that stayed longest.
-        let (mut instant, mut chain) = (begin, Vec::new());
-        while instant <= end && chain.len() < TOLD {
-            let there = present.iter().take_while(|item| item.in_by < instant);
-            let longest = there.max_by_key(|item| item.out_from).expect("the stretch has no gap");
+    /// Explains why the queue was not empty. `present` starts with the first item of the non-empty span.
+    fn not_empty(&self, at: usize, present: &[&Item]) -> ViolationEvidence {
+        let (start, end) = (self.timeline.start(at), self.timeline.end(at));
+        let client = |at: usize| self.timeline.describe(at);
+        // Cover the interval with as few items as possible by always choosing the one that stayed longest.
+        let (mut instant, mut chain) = (start, Vec::new());
+        while instant <= end && chain.len() < MAX_LISTED_ITEMS {
+            let enqueued = present.iter().take_while(|item| item.in_by < instant);
+            let longest = enqueued.max_by_key(|item| item.out_from).expect("the span should have no gap");
             chain.push(*longest);
             instant = longest.out_from;
         }
-        let found = if self.said.drained.binary_search(&at).is_ok() {
+        let found = if self.ops.drained.binary_search(&at).is_ok() {
             "drained the queue until it was empty"
         } else {
             "found the queue empty"
         };
         let mut operations = vec![at];
-        let stays: Vec<String> = chain
+        let clauses: Vec<String> = chain
             .iter()
             .map(|item| {
                 operations.push(item.enqueue);
                 let name = self.name(item.value);
-                let fate = match item.dequeue {
-                    Some((taker, _)) => {
-                        operations.push(taker);
-                        format!("until {} began to dequeue it", who(taker))
+                let outcome = match item.dequeue {
+                    Some((dequeuer, _)) => {
+                        operations.push(dequeuer);
+                        format!("until {} started to dequeue it", client(dequeuer))
                     }
-                    None if item.out_from == u64::MAX => "and never came out".to_owned(),
-                    None => "and can only have been taken later, by a dequeue of unknown outcome".to_owned(),
+                    None if item.out_from == u64::MAX => "and was never dequeued".to_owned(),
+                    None => "and can only have been removed later, by an indeterminate dequeue".to_owned(),
                 };
-                format!("{name}, which {} had enqueued, was in it {fate}", who(item.enqueue))
+                format!("{name}, which {} had enqueued, was in it {outcome}", client(item.enqueue))
             })
             .collect();
         let more = if instant <= end { "; and so on, without a gap" } else { "" };
-        let sentence = format!("{} {found}, but {}{more}", who(at), stays.join("; and "));
-        Evidence::new(sentence, &operations)
+        let message = format!("{} {found}, but {}{more}", client(at), clauses.join("; and "));
+        ViolationEvidence::new(message, &operations)
     }
 
-    /// What must have been taken by dequeues of unknown outcome is more than these can have taken.
-    fn too_few_takers(&self, evidence: Evidence, missing: usize, takers: usize) -> Evidence {
-        let dequeues = if takers == 1 { "dequeue" } else { "dequeues" };
-        let sentence = format!(
-            "{}; {missing} values are missing like this, and only {takers} {dequeues} of unknown outcome can have taken them in \
-             time",
-            evidence.sentence
+    /// Explains that more values are missing than indeterminate dequeues can have removed.
+    fn too_few_dequeues(&self, evidence: ViolationEvidence, missing: usize, dequeuers: usize) -> ViolationEvidence {
+        let dequeues = if dequeuers == 1 { "dequeue" } else { "dequeues" };
+        let message = format!(
+            "{}; {missing} such values are missing, but only {dequeuers} indeterminate {dequeues} can have removed \
+             them in time",
+            evidence.message
         );
-        Evidence { sentence, ..evidence }
+        ViolationEvidence { message, ..evidence }
     }
 }
 
-/// What the search orders.
+/// An operation for the search.
 #[derive(Debug, Clone, Copy)]
 enum Op {
     Enqueue(u32),
-    /// Of a drain, its place and how many others of it came before.
+    /// A dequeue. If it is part of a drain, holds the drain's index and this dequeue's ordinal within it.
     Dequeue(Option<(usize, u32)>),
 }
 
-/// A queue with drains, which [`Queue`](super::Queue) does not have.
+/// The search model of a queue with drains, which [`Queue`](super::Queue) does not support.
 struct Fifo;
 
 impl Model for Fifo {
-    /// The queue, and how many of its dequeues each drain has made.
+    /// The queue, and the number of dequeues that each drain has performed.
     type State = (VecDeque<u32>, BTreeMap<usize, u32>);
     type Op = Op;
-    /// The value that came out; `None` if the queue was empty, and of an enqueue.
+    /// The dequeued value, or `None` for an empty queue or an enqueue.
     type Ret = Option<u32>;
 
     fn initial(&self) -> Self::State {
         Self::State::default()
     }
 
-    fn step(&self, (queue, turns): &Self::State, op: &Op, ret: Option<&Option<u32>>) -> Option<Self::State> {
-        let (mut queue, mut turns) = (queue.clone(), turns.clone());
+    fn step(&self, (queue, progress): &Self::State, op: &Op, ret: Option<&Option<u32>>) -> Option<Self::State> {
+        let (mut queue, mut progress) = (queue.clone(), progress.clone());
         match *op {
             Op::Enqueue(value) => queue.push_back(value),
-            Op::Dequeue(turn) => {
-                if turn.is_some_and(|(drain, turn)| turns.get(&drain).copied().unwrap_or(0) != turn) {
+            Op::Dequeue(ordinal) => {
+                if ordinal.is_some_and(|(drain, ordinal)| progress.get(&drain).copied().unwrap_or(0) != ordinal) {
                     return None;
                 }
                 let out = queue.pop_front();
-                // If nobody knows the answer, it only matters what was taken.
+                // An indeterminate dequeue matters only if it removes a value.
                 if ret.map_or(out.is_none(), |ret| *ret != out) {
                     return None;
                 }
-                match (turn, out) {
-                    (Some((drain, turn)), Some(_)) => drop(turns.insert(drain, turn + 1)),
-                    (Some((drain, _)), None) => drop(turns.remove(&drain)),
+                match (ordinal, out) {
+                    (Some((drain, ordinal)), Some(_)) => drop(progress.insert(drain, ordinal + 1)),
+                    (Some((drain, _)), None) => drop(progress.remove(&drain)),
                     (None, _) => {}
                 }
             }
         }
-        Some((queue, turns))
+        Some((queue, progress))
     }
 }

@@ -1,16 +1,17 @@
-//! Small histories by hand, in EDN and JSON, with what must be said of them.
+//! Hand-written histories in EDN and JSON, with their expected verdicts and explanations.
 
-use super::super::{MODELS, guess};
-use crate::Finding;
-use crate::history::formats::{Content, RawHistory, read_content};
-use crate::linearizability::Budget;
+use super::super::{MODELS, infer_model};
+use crate::ModelVerdict;
+use crate::history::formats::{ParsedHistory, RawHistory, parse_history};
+use crate::linearizability::SearchBudget;
 
-/// Events, the model that is named, what is found (`None`: nobody knows), and words of the answer.
+/// The events, the model name (`None` to infer it), the expected validity (`None` for inconclusive), and a fragment of
+/// the expected output.
 type Case = (&'static str, Option<&'static str>, Option<bool>, &'static str);
 
-/// Each event is a line: type, process, name and value.
+/// Each event is a type, a process, an operation name and a value.
 const CASES: &[Case] = &[
-    // What etcd's own test and a test of a bank write.
+    // The formats of Jepsen's etcd and bank tests.
     (
         "invoke 0 write [7 [nil 3]]; ok 0 write [7 [1 3]]; invoke 0 cas [7 [nil [3 4]]]; ok 0 cas [7 [2 [3 4]]]; \
          invoke 1 read [7 [nil nil]]; ok 1 read [7 [2 4]]",
@@ -22,7 +23,7 @@ const CASES: &[Case] = &[
         "invoke 0 write [nil 3]; ok 0 write [1 3]; invoke 0 write [nil 4]; ok 0 write [2 4]; invoke 1 read [nil nil]; ok 1 read [1 3]",
         None,
         Some(false),
-        "client 0 (line 3) had made version 2 when client 1 (line 5) began, which saw version 1",
+        "client 0 (line 3) had created version 2, but afterwards client 1 (line 5) saw version 1",
     ),
     ("invoke 0 read nil; ok 0 read {:alice 10, :bob 10}", None, Some(true), "bank"),
     (
@@ -30,7 +31,7 @@ const CASES: &[Case] = &[
          ok 1 read {0 5, 1 10}; invoke 1 read nil; ok 1 read {0 5, 1 15}",
         None,
         Some(false),
-        "in all accounts together",
+        "read a total balance of",
     ),
     ("invoke 0 read nil; ok 0 read {0 -5, 1 25}", Some("bank"), Some(false), "it was overdrawn"),
     (
@@ -38,7 +39,7 @@ const CASES: &[Case] = &[
          ok 1 read {}",
         None,
         Some(false),
-        "read 0 in all accounts together, but client 0 (line 1) had transferred 5",
+        "read a total balance of 0, but client 0 (line 1) had transferred 5",
     ),
     // Logs.
     ("invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; ok 1 read [7]", None, Some(true), "log"),
@@ -46,15 +47,15 @@ const CASES: &[Case] = &[
         "invoke 0 append 1; ok 0 append 1; invoke 0 append 2; ok 0 append 2; invoke 1 read nil; ok 1 read [1]",
         None,
         Some(false),
-        "2 is lost: client 0 (line 3) had appended it, and then client 1 (line 5) read without it",
+        "2 was lost: client 0 (line 3) had appended it, but it was absent from a later read by client 1 (line 5)",
     ),
-    // What lies before it was appended by somebody without an answer, who must have begun in time.
+    // An indeterminate append can fill an earlier index only if it was invoked in time.
     ("invoke 1 append 2; invoke 0 append 1; ok 0 append [1 1]; info 1 append 2", Some("log"), Some(true), "log"),
     (
         "invoke 0 append 1; ok 0 append [1 1]; invoke 1 append 2; info 1 append 2",
         Some("log"),
         Some(false),
-        "nobody can have appended the one at index 0",
+        "no append can account for the one at index 0",
     ),
     // Queues.
     (
@@ -69,27 +70,28 @@ const CASES: &[Case] = &[
          invoke 1 dequeue nil; ok 1 dequeue 1",
         None,
         Some(false),
-        "1 was overtaken by 2: client 0 (line 1) had enqueued 1 before client 0 (line 3) began to enqueue 2",
+        "1 was overtaken by 2: client 0 (line 1) had enqueued 1 before client 0 (line 3) started to enqueue 2",
     ),
     (
         "invoke 0 enqueue 1; ok 0 enqueue 1; invoke 0 enqueue 2; ok 0 enqueue 2; invoke 1 drain nil; ok 1 drain [1]",
         None,
         Some(false),
-        "drained the queue until it was empty, but 2, which client 0 (line 3) had enqueued, was in it and never came out",
+        "drained the queue until it was empty, but 2, which client 0 (line 3) had enqueued, was in it and was \
+         never dequeued",
     ),
     (
         "invoke 0 enqueue 1; ok 0 enqueue 1; invoke 1 dequeue nil; ok 1 dequeue 1; invoke 2 dequeue nil; ok 2 dequeue 1",
         None,
         Some(false),
-        "1 came out twice",
+        "1 was dequeued twice",
     ),
     (
         "invoke 0 enqueue 1; ok 0 enqueue 1; invoke 1 dequeue nil; info 1 dequeue nil",
         None,
         None,
-        "no dequeue was answered",
+        "no dequeue was acknowledged",
     ),
-    // A dequeue of unknown outcome may have taken what is missing, but only one.
+    // An indeterminate dequeue can account for one missing value, but not two.
     (
         "invoke 0 enqueue 1; ok 0 enqueue 1; invoke 1 dequeue nil; info 1 dequeue nil; invoke 2 drain nil; ok 2 drain []",
         None,
@@ -101,7 +103,7 @@ const CASES: &[Case] = &[
          invoke 2 drain nil; ok 2 drain []",
         None,
         Some(false),
-        "only 1 dequeue of unknown outcome can have taken them in time",
+        "only 1 indeterminate dequeue can have removed them in time",
     ),
     // Sets.
     (
@@ -114,18 +116,18 @@ const CASES: &[Case] = &[
         "invoke 0 add 1; ok 0 add 1; invoke 0 add 2; ok 0 add 2; invoke 1 read nil; ok 1 read [2]",
         None,
         Some(false),
-        "1 is lost: client 1 (line 5) read without 1, which client 0 (line 1) had added before",
+        "1 was lost: client 1 (line 5) did not see 1, which client 0 (line 1) had added earlier",
     ),
     ("invoke 0 add 1; ok 0 add 1", Some("set"), None, "the set was never read"),
-    // A client may choose what it adds, and only the answer tells it.
+    // A client may choose the element itself, in which case only the response reports it.
     ("invoke 0 add nil; ok 0 add [1 14]; invoke 1 read nil; ok 1 read [[1 14]]", None, Some(true), "set"),
     (
         "invoke 0 add nil; info 0 add nil; invoke 2 add nil; ok 2 add 5; invoke 1 read nil; ok 1 read [5 17]",
         None,
         None,
-        "nobody knows what the add of line 1 was given",
+        "the value of the indeterminate add at line 1 is unknown",
     ),
-    // One key is `[1 2]`, another `[3 4]`.
+    // The keys are `[1 2]` and `[3 4]`.
     (
         "invoke 0 add [[1 2] 5]; ok 0 add [[1 2] 5]; invoke 0 add [[3 4] 6]; ok 0 add [[3 4] 6]; invoke 1 read [[1 2] nil]; \
          ok 1 read [[1 2] [5]]",
@@ -138,43 +140,43 @@ const CASES: &[Case] = &[
     ("invoke 0 broadcast 1; ok 0 broadcast 1; invoke 1 read nil; ok 1 read [1]", None, Some(true), "set"),
     // Counters.
     ("invoke 0 add 1; ok 0 add 1; invoke 0 add 2; info 0 add 2; invoke 1 read nil; ok 1 read 3", None, Some(true), ""),
-    ("invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 0", None, Some(false), "make at least 1"),
+    ("invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 0", None, Some(false), "sum to at least 1"),
     (
         "invoke 0 inc nil; ok 0 inc nil; invoke 0 dec 3; ok 0 dec 3; invoke 1 read nil; ok 1 read -2",
         None,
         Some(true),
         "",
     ),
-    // Adds that tell the sum, before or after, but not now this and now that.
+    // Adds may return the total before or after, but must be consistent about it.
     ("invoke 0 add 1; ok 0 add 1; invoke 0 add 1; ok 0 add 2; invoke 1 read nil; ok 1 read 2", None, Some(true), ""),
     ("invoke 0 add 1; ok 0 add 0; invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 2", None, Some(true), ""),
     (
         "invoke 0 add 1; ok 0 add 0; invoke 0 add 1; ok 0 add 2; invoke 1 read nil; ok 1 read 2",
         None,
         Some(false),
-        "got an answer that no order of the operations explains",
+        "received a response that no linearization explains",
     ),
     (
         "invoke 0 add 1; ok 0 add 7; invoke 1 add 1; ok 1 add 7; invoke 1 read nil; ok 1 read 2",
         None,
         Some(false),
-        "client 0 (line 1) was told 7, but all that anybody had tried to add by its end makes at most 1",
+        "client 0 (line 1) received 7, but the adds invoked before its completion sum to at most 1",
     ),
-    // Without an amount, a number can only be the sum.
+    // Without an amount, a numeric result must be the total.
     (
         "invoke 0 inc nil; ok 0 inc 2; invoke 0 inc nil; ok 0 inc 1; invoke 1 read nil; ok 1 read 2",
         None,
         Some(false),
         "",
     ),
-    // But 1 may be what was added as well.
+    // However, 1 could also be the amount added.
     (
         "invoke 0 inc nil; ok 0 inc 1; invoke 0 inc nil; ok 0 inc 1; invoke 1 read nil; ok 1 read 2",
         None,
         None,
-        "an inc was answered 1",
+        "an inc returned 1",
     ),
-    // What was read after an add does not show where the counter began.
+    // A read after an add does not reveal the initial value.
     ("invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 2", None, Some(false), "at most 1"),
     (
         "invoke 0 inc nil; ok 0 inc 1; invoke 0 inc nil; ok 0 inc 2; invoke 1 read nil; ok 1 read 2",
@@ -182,19 +184,19 @@ const CASES: &[Case] = &[
         Some(true),
         "",
     ),
-    // Before the first add there may be nothing.
+    // The counter may be absent before the first add.
     (
         "invoke 1 read nil; ok 1 read nil; invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 1",
         Some("counter"),
         Some(true),
         "",
     ),
-    // Nobody knows whether it was told what it added, or the sum.
+    // The result could be either the amount added or the total.
     (
         "invoke 0 add nil; ok 0 add 1; invoke 0 add nil; ok 0 add 2; invoke 1 read nil; ok 1 read 2",
         None,
         None,
-        "was not given a number",
+        "invoked an add without an amount",
     ),
     // Locks.
     ("invoke 0 lock nil; ok 0 lock nil; invoke 0 unlock nil; ok 0 unlock nil", None, Some(true), "mutex"),
@@ -210,7 +212,8 @@ const CASES: &[Case] = &[
          ok 1 acquire {:fence 3}",
         None,
         Some(false),
-        "client 0 (line 1) acquired the lock with fence 4, and after that client 1 (line 5) with fence 3",
+        "client 0 (line 1) acquired the lock with fencing token 4, and afterwards client 1 (line 5) acquired it \
+         with token 3",
     ),
     // The acquires overlap, but their order is known.
     (
@@ -218,16 +221,16 @@ const CASES: &[Case] = &[
          ok 1 acquire {:fence 4}",
         None,
         Some(false),
-        "client 1 (line 2) got an answer that no order of the operations explains",
+        "client 1 (line 2) received a response that no linearization explains",
     ),
-    // Nobody can say which of the two others held it, but only that one of them did.
+    // One of the other two clients held the lock, but the history does not show which.
     (
         "invoke 5 acquire nil; ok 5 acquire nil; invoke 5 release nil; ok 5 release nil; invoke 1 acquire nil; \
          ok 1 acquire nil; invoke 3 acquire nil; invoke 1 release nil; ok 3 acquire nil; ok 1 release nil; \
          invoke 0 acquire nil; ok 0 acquire nil",
         None,
         Some(false),
-        "client 0 (line 11) acquired the lock, but in no order of what was answered by then was it free",
+        "client 0 (line 11) acquired the lock, but it was not free in any order of the preceding operations",
     ),
     (
         "invoke 0 acquire nil; ok 0 acquire nil; invoke 0 release nil; ok 0 release nil; invoke 1 acquire nil; ok 1 acquire nil",
@@ -239,7 +242,8 @@ const CASES: &[Case] = &[
         "invoke 0 acquire nil; ok 0 acquire nil; invoke 1 acquire nil; ok 1 acquire nil; invoke 0 release nil; ok 0 release nil",
         None,
         Some(false),
-        "client 1 (line 3) acquired the lock while client 0 (line 1) held it, who released it only later (line 5)",
+        "client 1 (line 3) acquired the lock while it was held by client 0 (line 1), which released it only \
+         later (line 5)",
     ),
     // Transactions.
     (
@@ -265,11 +269,11 @@ const CASES: &[Case] = &[
     ),
 ];
 
-/// The events as Jepsen writes them, or in JSON.
+/// Formats the events as Jepsen EDN or as JSON.
 fn events(text: &str, json: bool) -> String {
     let event = |text: &str| {
         let mut words = text.trim().splitn(4, ' ');
-        let mut word = || words.next().expect("an event has four words");
+        let mut word = || words.next().expect("an event should have four fields");
         let (kind, process, f, value) = (word(), word(), word(), word());
         match json {
             false => format!("{{:type :{kind}, :process {process}, :f :{f}, :value {value}}}\n"),
@@ -285,62 +289,66 @@ fn events(text: &str, json: bool) -> String {
 }
 
 fn read(text: &str) -> RawHistory {
-    match read_content(text.as_bytes(), None).unwrap() {
-        Content::Events(history) => history,
-        Content::Register(_) => panic!("these are events: {text}"),
+    match parse_history(text.as_bytes(), None).unwrap() {
+        ParsedHistory::Events(history) => history,
+        ParsedHistory::Register(_) => panic!("expected events: {text}"),
     }
 }
 
 #[test]
-fn each_object_is_judged_and_its_violation_explained() {
-    for &(text, named, holds, words) in CASES {
+fn each_model_gives_expected_verdict_and_explanation() {
+    for &(text, model_name, expected, fragment) in CASES {
         for json in [false, true] {
-            // Maps have no such simple translation.
+            // Maps cannot be translated to JSON by simple substitution.
             if json && [":alice", ":amount", "{0", ":fence"].iter().any(|part| text.contains(part)) {
                 continue;
             }
             let history = read(&events(text, json));
-            let model = match named {
+            let model = match model_name {
                 Some(name) => MODELS.iter().find(|model| model.name == name),
-                None => guess(&history),
+                None => infer_model(&history),
             };
-            let model = model.unwrap_or_else(|| panic!("no model leaves no doubt: {text}"));
-            let finding = model.judge(&history, Budget::default()).unwrap().remove(0).finding;
-            let (found, said) = match &finding {
-                Finding::Holds => (Some(true), model.name),
-                Finding::Broken(evidence) => (Some(false), evidence[0].sentence.as_str()),
-                Finding::Undecided(why) => (None, why.as_str()),
+            let model = model.unwrap_or_else(|| panic!("cannot infer a model: {text}"));
+            let verdict = model.check(&history, SearchBudget::default()).unwrap().remove(0).verdict;
+            let (actual, output) = match &verdict {
+                ModelVerdict::Valid => (Some(true), model.name),
+                ModelVerdict::Invalid(evidence) => (Some(false), evidence[0].message.as_str()),
+                ModelVerdict::Inconclusive(reason) => (None, reason.as_str()),
             };
-            // In JSON names have quotes.
-            let is_said = json || said.contains(words);
-            assert!(found == holds && is_said, "{text}\nis not {holds:?} with `{words}`:\n{finding:#?}");
+            // Names are quoted in JSON, so the fragment would not match.
+            let has_fragment = json || output.contains(fragment);
+            assert!(
+                actual == expected && has_fragment,
+                "{text}\nexpected {expected:?} with `{fragment}`, found:\n{verdict:#?}"
+            );
         }
     }
 }
 
 #[test]
-fn another_operation_is_refused() {
+fn unsupported_operation_is_rejected() {
     let queue = MODELS.iter().find(|model| model.name == "queue").unwrap();
-    let error = queue.judge(&read(&events("invoke 0 push 1; ok 0 push 1", false)), Budget::default()).unwrap_err();
+    let error =
+        queue.check(&read(&events("invoke 0 push 1; ok 0 push 1", false)), SearchBudget::default()).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "line 1: :push is no operation of a first-in, first-out queue, which has: enqueue, dequeue, drain. If it is one of \
-         these by another name, rename it"
+        "line 1: :push is not an operation of a first-in, first-out queue, which supports: enqueue, dequeue, \
+         drain; if it is an alias of one of these, rename it"
     );
 }
 
 #[test]
-fn unsupported_workloads_are_refused_with_a_pointer_to_another_checker() {
+fn unsupported_workloads_suggest_another_checker() {
     for (text, line, checker) in [
         ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]; invoke 0 txn [[:w :x 1]]", 3, "Elle"),
         ("invoke 0 send [[:send 1 7]]; ok 0 send [[:send 1 [0 7]]]", 1, "Maelstrom"),
         ("invoke 0 poll [[:poll]]; ok 0 poll [[:poll {1 [[0 7]]}]]", 1, "Maelstrom"),
     ] {
-        let error = read_content(events(text, false).as_bytes(), None).unwrap_err();
+        let error = parse_history(events(text, false).as_bytes(), None).unwrap_err();
         assert!(error.line == line && error.reason.contains(checker), "{text}: {error}");
     }
     // Without a write, only the value that was read shows that the keys are registers.
     let reads = read(&events("invoke 0 txn [[:r :x nil]]; ok 0 txn [[:r :x 1]]", false));
     let lists = MODELS.iter().find(|model| model.name == "list-append").unwrap();
-    assert!(lists.judge(&reads, Budget::default()).unwrap_err().reason.contains("Elle"));
+    assert!(lists.check(&reads, SearchBudget::default()).unwrap_err().reason.contains("Elle"));
 }

@@ -1,70 +1,70 @@
-// The page that the class sees, with the teacher's buttons.
-import { drawn, made } from "./page/elements.mjs";
-import { list as together } from "./page/words.mjs";
-import { toLink } from "./link.mjs";
+// The projector page of the class game, with the teacher's controls.
+import { createElement, createSvgElement } from "./page/elements.mjs";
+import { formatList } from "./page/format.mjs";
+import { encodeShareLink } from "./share_link.mjs";
 
-const of = (id) => document.getElementById(id);
+const byId = (id) => document.getElementById(id);
 const CROWN = "M2 20 0 5l7 6 5-10 5 10 7-6-2 15z";
-/** Names that are written out; the rest is counted. */
-const NAMES = 4;
+/** Maximum number of names listed. The rest are only counted. */
+const MAX_NAMES = 4;
 
-/** What Raft did, by the worst that was broken. */
-const WHY = {
-  none: "Nothing was broken, so both sell each seat once.",
-  killed: "Enough were left, so the sale went on.",
-  cut: "The cut left three on one side: the other side waited, and nobody lost a seat.",
-  no_majority: "For a while no three could reach each other: nobody could buy, and nobody lost a seat.",
+/** Explanation of Raft's behaviour, keyed by the most severe fault of the round. */
+const RAFT_EXPLANATIONS = {
+  none: "There were no faults, so both systems sold each seat once.",
+  killed: "A quorum of servers kept running, so the sale continued.",
+  cut: "The partition left a quorum on one side. The other side waited, and no customer lost a seat.",
+  no_majority: "For a while no quorum was connected. Sales stopped, but no customer lost a seat.",
 };
 
-let shown = null;
+let currentView = null;
 
-async function act(what) {
-  const answer = await fetch("class/act", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(what) });
-  const { message } = await answer.json();
-  of("refused").textContent = message ?? "";
-  of("refused").hidden = !message;
+async function sendAction(action) {
+  const response = await fetch("class/act", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(action) });
+  const { message } = await response.json();
+  byId("refused").textContent = message ?? "";
+  byId("refused").hidden = !message;
 }
 
-async function follow() {
-  let knows = "";
+async function pollForUpdates() {
+  let version = "";
   while (true) {
     try {
-      const { name, view } = await (await fetch(`class/news?${knows}`)).json();
-      if (name !== knows) show(view);
-      knows = name;
+      const { name, view } = await (await fetch(`class/news?${version}`)).json();
+      if (name !== version) render(view);
+      version = name;
     } catch {
-      await new Promise((later) => setTimeout(later, 1000));
+      await new Promise((resolve) => setTimeout(resolve, 1000));
     }
   }
 }
 
-function show(view) {
-  // What was refused may be possible now.
-  if (view.phase !== shown?.phase || view.players.length !== shown.players.length) of("refused").hidden = true;
-  shown = view;
+function render(view) {
+  // A rejected action may be possible now, so hide its error.
+  if (view.phase !== currentView?.phase || view.players.length !== currentView.players.length) byId("refused").hidden = true;
+  currentView = view;
   const { phase, length_s: length } = view;
-  const [sells, isOver] = [phase === "selling", ["closed", "replaying", "compared"].includes(phase)];
-  of("headline").textContent = headline(view);
-  of("clock").textContent = sells ? `${view.left_s} s` : "";
-  of("invitation").hidden = phase !== "joining";
-  of("world").hidden = isOver;
-  for (const side of [0, 1]) showSide(view, side);
-  of("cable").classList.toggle("cut", view.is_cut);
-  of("cable").disabled = !sells;
-  of("cable-words").textContent = !sells ? "Cable" : view.is_cut ? "Mend the cable" : "Cut the cable";
-  showTwice(view);
-  showSheet(view);
-  of("begin").textContent = `Sell seats for ${length} seconds`;
-  of("begin").hidden = phase !== "joining";
-  of("clear").hidden = !isOver || phase === "replaying";
-  of("door").hidden = phase === "joining";
-  of("end").hidden = !sells;
-  of("raft").hidden = phase !== "closed";
-  for (const [id, plays] of [["keyboard", ({ key }) => key], ["bots", (one) => one.is_bot]]) {
-    of(id).hidden = phase !== "joining";
-    of(id).ariaPressed = String(view.players.some(plays));
+  const [isSelling, isOver] = [phase === "selling", ["closed", "replaying", "compared"].includes(phase)];
+  byId("headline").textContent = headline(view);
+  byId("clock").textContent = isSelling ? `${view.left_s} s` : "";
+  byId("invitation").hidden = phase !== "joining";
+  byId("world").hidden = isOver;
+  for (const side of [0, 1]) renderSide(view, side);
+  byId("cable").classList.toggle("cut", view.is_cut);
+  byId("cable").disabled = !isSelling;
+  byId("cable-words").textContent = !isSelling ? "Network link" : view.is_cut ? "Heal the partition" : "Partition the network";
+  renderDoubleSales(view);
+  renderResults(view);
+  byId("begin").textContent = `Sell seats for ${length} seconds`;
+  byId("begin").hidden = phase !== "joining";
+  byId("clear").hidden = !isOver || phase === "replaying";
+  byId("door").hidden = phase === "joining";
+  byId("end").hidden = !isSelling;
+  byId("raft").hidden = phase !== "closed";
+  for (const [id, plays] of [["keyboard", ({ key }) => key], ["bots", (item) => item.is_bot]]) {
+    byId(id).hidden = phase !== "joining";
+    byId(id).ariaPressed = String(view.players.some(plays));
   }
-  for (const id of ["save", "open", "link"]) of(id).hidden = !isOver;
+  for (const id of ["save", "open", "link"]) byId(id).hidden = !isOver;
   document.documentElement.dataset.ready = "true";
 }
 
@@ -72,97 +72,97 @@ function headline({ phase, seat, holders, players, sheet }) {
   const lost = sheet.flatMap(({ runs: [pair] }) => pair.receipts.filter((name) => name !== pair.list));
   const isSold = sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
   return {
-    joining: () => (players.length ? `${players.length} of you are here` : "Who plays?"),
+    joining: () => (players.length ? `Players: ${players.length}` : "Waiting for players"),
     selling: () => {
       if (!seat) return "The sale begins …";
       return holders.length ? `${seat}: sold to ${holders.join(" and to ")}` : `${seat} is on sale`;
     },
-    closing: () => "The sale is over. Who is in the list?",
-    closed: () => (!isSold ? "No seat was sold" : lost.length ? `${lost.length} ${lost.length === 1 ? "receipt is" : "receipts are"} worth nothing` : "Every receipt is good"),
-    replaying: () => "Raft plays the same minute …",
-    compared: () => (isSold ? "The same minute, twice" : "No seat was sold either time"),
+    closing: () => "The sale is over. Which purchases did the servers keep?",
+    closed: () => (!isSold ? "No seat was sold" : lost.length ? `${lost.length} ${lost.length === 1 ? "receipt is" : "receipts are"} invalid` : "Every receipt is valid"),
+    replaying: () => "Replaying the same sale with Raft …",
+    compared: () => (isSold ? "The same sale with both systems" : "No seat was sold with either system"),
   }[phase]();
 }
 
-function showSide({ servers, players, phase }, side) {
-  const site = of(`side-${side}`);
-  const server = ({ name, is_up: isUp, leads }) => {
-    const crown = leads ? [drawn("svg", { viewBox: "0 0 24 21" }, drawn("path", { d: CROWN }))] : [];
-    return made("button", {
-      className: isUp ? "" : "down", disabled: phase !== "selling", title: isUp ? "Kill it" : "Start it again",
-      ariaLabel: `${name}${leads ? ", sells" : ""}${isUp ? ": kill it" : ", dead: start it"}`, onclick: () => act({ do: "server", name }),
+function renderSide({ servers, players, phase }, side) {
+  const site = byId(`side-${side}`);
+  const server = ({ name, is_up: isUp, leads: isLeader }) => {
+    const crown = isLeader ? [createSvgElement("svg", { viewBox: "0 0 24 21" }, createSvgElement("path", { d: CROWN }))] : [];
+    return createElement("button", {
+      className: isUp ? "" : "down", disabled: phase !== "selling", title: isUp ? "Crash this server" : "Restart this server",
+      ariaLabel: `${name}${isLeader ? ", primary" : ""}${isUp ? ": crash it" : ", crashed: restart it"}`, onclick: () => sendAction({ do: "server", name }),
     }, ...crown, isUp ? name : `${name} ✕`);
   };
-  renew(site.querySelector(".servers"), servers.filter((one) => one.side === side), server);
-  const person = ({ id, name, key, told }) => {
-    const button = made("button", { title: `Send ${name} out`, onclick: () => confirm(`Send ${name} out?`) && act({ do: "remove", player: id }) });
-    if (key) button.append(made("kbd", { textContent: key.toUpperCase() }), " ");
+  updateList(site.querySelector(".servers"), servers.filter((item) => item.side === side), server);
+  const person = ({ id, name, key, told: result }) => {
+    const button = createElement("button", { title: `Remove ${name}`, onclick: () => confirm(`Remove ${name}?`) && sendAction({ do: "remove", player: id }) });
+    if (key) button.append(createElement("kbd", { textContent: key.toUpperCase() }), " ");
     button.append(name);
-    if (told) button.dataset.told = told;
-    return made("li", {}, button);
+    if (result) button.dataset.told = result;
+    return createElement("li", {}, button);
   };
-  renew(site.querySelector(".people"), players.filter((one) => one.side === side), person);
+  updateList(site.querySelector(".people"), players.filter((item) => item.side === side), person);
 }
 
-/** Draws a list anew only if it has changed, so that nothing is replaced under the mouse. */
-function renew(list, items, draw) {
-  const now = JSON.stringify([items, shown.phase]);
+/** Re-renders a list only if it changed, so that elements are not replaced under the pointer. */
+function updateList(list, items, draw) {
+  const now = JSON.stringify([items, currentView.phase]);
   if (list.dataset.shows === now) return;
   list.dataset.shows = now;
   list.replaceChildren(...items.map(draw));
 }
 
-/** The latest first. */
-function showTwice({ twice, phase }) {
-  const words = ({ seat, names }) => `${seat} was sold ${names.length === 2 ? "twice" : `${names.length} times`}: ${together(names)} ${names.length === 2 ? "both" : "all"} hold a receipt`;
-  const [latest, ...earlier] = phase === "selling" || phase === "closing" ? twice.toReversed() : [];
-  const lines = latest ? [words(latest), ...earlier.map(({ seat, names }) => `${seat}: ${together(names)}`)] : [];
-  of("twice").hidden = !lines.length;
-  renew(of("twice"), lines, (line) => made("p", { textContent: line }));
+/** Lists the seats that were sold more than once, most recent first. */
+function renderDoubleSales({ twice: doubleSales, phase }) {
+  const describe = ({ seat, names }) => `${seat} was sold ${names.length === 2 ? "twice" : `${names.length} times`}: ${formatList(names)} ${names.length === 2 ? "both" : "all"} hold a receipt`;
+  const [latest, ...earlier] = phase === "selling" || phase === "closing" ? doubleSales.toReversed() : [];
+  const lines = latest ? [describe(latest), ...earlier.map(({ seat, names }) => `${seat}: ${formatList(names)}`)] : [];
+  byId("twice").hidden = !lines.length;
+  updateList(byId("twice"), lines, (line) => createElement("p", { textContent: line }));
 }
 
-const few = (names) => (names.length > NAMES ? `${names.slice(0, NAMES - 1).join(", ")} and ${names.length - NAMES + 1} more` : together(names));
+const abbreviateNames = (names) => (names.length > MAX_NAMES ? `${names.slice(0, MAX_NAMES - 1).join(", ")} and ${names.length - MAX_NAMES + 1} more` : formatList(names));
 
-function showSheet({ sheet, harm, changed_hands: changed }) {
-  of("sheet").hidden = !sheet.length;
+function renderResults({ sheet, harm: worstFault, changed_hands: changed }) {
+  byId("sheet").hidden = !sheet.length;
   if (!sheet.length) return;
   const isCompared = sheet[0].runs.length > 1;
-  const titles = ["Seat", "With a standby that takes over", ...(isCompared ? ["With Raft"] : [])];
-  document.querySelector("thead").replaceChildren(made("tr", {}, ...titles.map((textContent) => made("th", { scope: "col", textContent }))));
-  const row = ({ seat, runs }) => made("tr", {}, made("td", { textContent: seat }), ...runs.map(cell));
+  const titles = ["Seat", "With dual-primary", ...(isCompared ? ["With Raft"] : [])];
+  document.querySelector("thead").replaceChildren(createElement("tr", {}, ...titles.map((textContent) => createElement("th", { scope: "col", textContent }))));
+  const row = ({ seat, runs }) => createElement("tr", {}, createElement("td", { textContent: seat }), ...runs.map(renderResultCell));
   document.querySelector("tbody").replaceChildren(...sheet.map(row));
-  of("why").hidden = !isCompared || !sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
-  const others = changed.length ? ` ${together(changed)}: two tapped at nearly the same moment. Under Raft a request takes another way to the server that sells, and the other one came first.` : "";
-  of("why").textContent = `Raft sells a seat only when three of the five servers agree. ${WHY[harm]}${others}`;
+  byId("why").hidden = !isCompared || !sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
+  const others = changed.length ? ` ${formatList(changed)}: two players tapped at nearly the same time. With Raft, requests take a different route to the leader, and the other request arrived first.` : "";
+  byId("why").textContent = `Raft sells a seat only when a quorum (three of the five servers) agrees. ${RAFT_EXPLANATIONS[worstFault]}${others}`;
 }
 
-function cell({ receipts, list, refused, waited }) {
-  const lost = receipts.filter((name) => name !== list);
-  const owner = !list ? "nobody's" : receipts.includes(list) ? list : `${list}, who was never told`;
+function renderResultCell({ receipts, list: storedOwner, refused, waited }) {
+  const lost = receipts.filter((name) => name !== storedOwner);
+  const owner = !storedOwner ? "unsold" : receipts.includes(storedOwner) ? storedOwner : `${storedOwner}, who received no response`;
   const parts = [
-    made("span", { className: list ? "good" : "", textContent: owner }),
-    ...(lost.length ? [made("span", { className: "bad", textContent: `${together(lost)} lost it` })] : []),
-    ...(waited.length ? [made("small", { textContent: `waited in vain: ${few(waited)}` })] : []),
-    ...(refused.length ? [made("small", { textContent: `told no: ${few(refused)}` })] : []),
+    createElement("span", { className: storedOwner ? "good" : "", textContent: owner }),
+    ...(lost.length ? [createElement("span", { className: "bad", textContent: `${formatList(lost)} lost it` })] : []),
+    ...(waited.length ? [createElement("small", { textContent: `no response: ${abbreviateNames(waited)}` })] : []),
+    ...(refused.length ? [createElement("small", { textContent: `rejected: ${abbreviateNames(refused)}` })] : []),
   ];
-  const title = [waited.length && `Waited in vain: ${together(waited)}`, refused.length && `Told no: ${together(refused)}`].filter(Boolean).join("\n");
-  return made("td", { title }, ...parts.flatMap((part, index) => (index ? [" · ", part] : [part])));
+  const title = [waited.length && `No response: ${formatList(waited)}`, refused.length && `Rejected: ${formatList(refused)}`].filter(Boolean).join("\n");
+  return createElement("td", { title }, ...parts.flatMap((part, index) => (index ? [" · ", part] : [part])));
 }
 
 for (const id of ["begin", "end", "clear", "raft", "keyboard", "bots", "cable"]) {
-  of(id).onclick = () => act({ do: id });
+  byId(id).onclick = () => sendAction({ do: id });
 }
 
-of("link").onclick = async () => {
+byId("link").onclick = async () => {
   const toml = await (await fetch("class/round.toml")).text();
-  const address = new URL(`/${await toLink({ toml, seed: shown.number }, ["dual-primary", "raft"])}`, location);
+  const address = new URL(`/${await encodeShareLink({ toml, seed: currentView.number }, ["dual-primary", "raft"])}`, location);
   await navigator.clipboard.writeText(address);
-  of("link").textContent = "Copied";
+  byId("link").textContent = "Copied";
 };
 
 document.addEventListener("keydown", ({ key, repeat, ctrlKey, metaKey, altKey }) => {
-  const player = shown?.players.find((one) => one.key === key.toLowerCase());
-  if (player && !repeat && !ctrlKey && !metaKey && !altKey) act({ do: "buy", player: player.id });
+  const player = currentView?.players.find((item) => item.key === key.toLowerCase());
+  if (player && !repeat && !ctrlKey && !metaKey && !altKey) sendAction({ do: "buy", player: player.id });
 });
 
-follow();
+pollForUpdates();

@@ -1,95 +1,96 @@
-// A phone: it asks for news, shows them, and buys. All that counts is kept by the server, so a reload loses nothing.
-const of = (id) => document.getElementById(id);
-const at = (path) => `/${location.pathname.split("/")[1]}/${path}`;
-const made = (name, textContent, className = "") => Object.assign(document.createElement(name), { textContent, className });
-const later = (ms) => new Promise((done) => setTimeout(done, ms));
+// The player's page of the class game: polls for updates and sends purchases. The server holds all state, so reloading
+// loses nothing.
+const byId = (id) => document.getElementById(id);
+const urlFor = (path) => `/${location.pathname.split("/")[1]}/${path}`;
+const createTextElement = (name, textContent, className = "") => Object.assign(document.createElement(name), { textContent, className });
+const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
-async function send(path, what) {
-  const answer = await fetch(at(path), { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(what) });
-  return answer.json();
+async function send(path, body) {
+  const response = await fetch(urlFor(path), { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) });
+  return response.json();
 }
 
-let asking = new AbortController();
+let pollController = new AbortController();
 
-/** Asks for news until there are some, again and again. */
-async function follow() {
-  let knows = "";
+/** Long-polls the server and renders each update. */
+async function pollForUpdates() {
+  let version = "";
   while (true) {
-    asking = new AbortController();
+    pollController = new AbortController();
     try {
-      const answer = await fetch(at(`news?${knows}`), { signal: asking.signal });
-      if (!answer.ok) throw new Error(answer.status);
-      const { name, view } = await answer.json();
-      knows = name;
-      show(view);
+      const response = await fetch(urlFor(`news?${version}`), { signal: pollController.signal });
+      if (!response.ok) throw new Error(response.status);
+      const { name, view } = await response.json();
+      version = name;
+      render(view);
     } catch (error) {
-      // Somebody else now, or a network that is away for a moment.
-      if (error.name === "AbortError") knows = "";
-      else await later(1000);
+      // An abort requests a full refresh, for example after joining. Any other error is retried after a second.
+      if (error.name === "AbortError") version = "";
+      else await sleep(1000);
     }
   }
 }
 
-function show(view) {
-  of("join").hidden = Boolean(view);
-  of("counter").hidden = !view;
+function render(view) {
+  byId("join").hidden = Boolean(view);
+  byId("counter").hidden = !view;
   document.documentElement.dataset.ready = "true";
   if (!view) return;
-  of("who").replaceChildren(made("b", view.name), ` buys in the ${view.side}`);
+  byId("who").replaceChildren(createTextElement("b", view.name), ` buys in the ${view.side}`);
   const canBuy = view.phase === "selling" && view.plays && view.seat && !view.told;
-  of("buy").hidden = !canBuy;
-  of("news").hidden = canBuy;
+  byId("buy").hidden = !canBuy;
+  byId("news").hidden = canBuy;
   if (canBuy) {
-    of("buy").textContent = `Buy ${view.seat}`;
-    of("buy").value = view.seat;
+    byId("buy").textContent = `Buy ${view.seat}`;
+    byId("buy").value = view.seat;
   } else {
-    const [how, large, small = ""] = words(view);
-    of("news").dataset.how = how;
-    of("news").replaceChildren(made("div", large), ...(small ? [made("small", small)] : []));
+    const [kind, large, small = ""] = statusMessage(view);
+    byId("news").dataset.how = kind;
+    byId("news").replaceChildren(createTextElement("div", large), ...(small ? [createTextElement("small", small)] : []));
   }
-  of("receipts").replaceChildren(...view.receipts.map(({ seat, is_good }) => made("li", seat, is_good ? "" : "bad")));
+  byId("receipts").replaceChildren(...view.receipts.map(({ seat, is_good }) => createTextElement("li", seat, is_good ? "" : "bad")));
 }
 
-/** What there is to say: its kind, what is large, what is small. */
-function words({ phase, plays, seat, told, receipts, raft }) {
-  if (phase === "joining") return ["", "You are in.", "Look at the screen: the sale begins soon."];
-  if (!plays) return ["", "You play in the next sale.", "Look at the screen."];
+/** Returns the status to display, as `[kind, headline, detail]`. */
+function statusMessage({ phase, plays: isPlaying, seat, told: result, receipts, raft }) {
+  if (phase === "joining") return ["", "You have joined.", "Look at the screen: the sale begins soon."];
+  if (!isPlaying) return ["", "You play in the next sale.", "Look at the screen."];
   if (phase === "selling") {
     return {
-      asking: () => ["", "asking …", seat],
+      asking: () => ["", "Waiting …", seat],
       yours: () => ["yours", `Yours: ${seat}`],
-      sold: ({ to }) => ["", to ? `Sold already, to ${to}` : "Sold already", seat],
-      unknown: () => ["unknown", "No answer.", `Nobody knows whose ${seat} is.`],
-    }[told?.how]?.(told) ?? ["", "The sale begins …"];
+      sold: ({ to }) => ["", to ? `Already sold to ${to}` : "Already sold", seat],
+      unknown: () => ["unknown", "No response.", `Your purchase of ${seat} may or may not have succeeded.`],
+    }[result?.how]?.(result) ?? ["", "The sale begins …"];
   }
-  if (phase === "closing") return ["", "The sale is over.", "Which receipts are good?"];
+  if (phase === "closing") return ["", "The sale is over.", "Which receipts are valid?"];
   const lost = receipts.filter((receipt) => !receipt.is_good);
-  const under = raft && `Under Raft: ${raft.length ? `${raft.join(", ")}, for certain` : "no seat, and no false receipt"}.`;
+  const raftNote = raft && `With Raft: ${raft.length ? `${raft.join(", ")}, confirmed` : "no seat, and no invalid receipt"}.`;
   if (lost.length) {
-    const owner = ({ seat: lostSeat, list }) => `${lostSeat} ${list ? `is ${list}'s` : "is nobody's"}`;
-    const worth = lost.length === 1 ? "your receipt is" : "your receipts are";
-    return ["bad", `${lost.map((receipt) => receipt.seat).join(", ")}: ${worth} worth nothing`, under || `By the servers' list, ${lost.map(owner).join(", ")}.`];
+    const owner = ({ seat: lostSeat, list: storedOwner }) => `${lostSeat} ${storedOwner ? `belongs to ${storedOwner}` : "is unsold"}`;
+    const subject = lost.length === 1 ? "your receipt is" : "your receipts are";
+    return ["bad", `${lost.map((receipt) => receipt.seat).join(", ")}: ${subject} invalid`, raftNote || `According to the servers, ${lost.map(owner).join(", ")}.`];
   }
-  return ["", receipts.length ? "Your receipts are good." : "You have no seat.", under || ""];
+  return ["", receipts.length ? "Your receipts are valid." : "You have no seat.", raftNote || ""];
 }
 
-of("buy").onclick = ({ currentTarget: { value } }) => {
-  of("buy").hidden = true;
-  of("news").hidden = false;
-  of("news").dataset.how = "";
-  of("news").replaceChildren(made("div", "asking …"), made("small", value));
-  // What is refused is still for sale.
-  send("buy", { seat: value }).then(({ message }) => message && asking.abort(), () => asking.abort());
+byId("buy").onclick = ({ currentTarget: { value } }) => {
+  byId("buy").hidden = true;
+  byId("news").hidden = false;
+  byId("news").dataset.how = "";
+  byId("news").replaceChildren(createTextElement("div", "Waiting …"), createTextElement("small", value));
+  // If the purchase is rejected or fails, refresh so that the button reappears.
+  send("buy", { seat: value }).then(({ message }) => message && pollController.abort(), () => pollController.abort());
 };
 
-of("join").onsubmit = async (event) => {
+byId("join").onsubmit = async (event) => {
   event.preventDefault();
-  const { message } = await send("join", { name: of("name").value }).catch(() => ({ message: "There is no answer. Are you in the right network?" }));
-  of("refused").textContent = message ?? "";
-  if (!message) asking.abort();
+  const { message } = await send("join", { name: byId("name").value }).catch(() => ({ message: "No response from the server. Check that you are on the right network." }));
+  byId("refused").textContent = message ?? "";
+  if (!message) pollController.abort();
 };
 
-// A phone that was in a pocket asks at once.
-document.addEventListener("visibilitychange", () => document.hidden || asking.abort());
+// Refresh immediately when the page becomes visible again.
+document.addEventListener("visibilitychange", () => document.hidden || pollController.abort());
 
-follow();
+pollForUpdates();

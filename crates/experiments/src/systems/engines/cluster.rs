@@ -1,11 +1,11 @@
-//! The nodes of a cluster on one engine: their processes, and the state of each as it is seen from outside.
+//! The nodes of a cluster on one engine: their processes and their externally visible state.
 
-use super::node::{self, Node};
+use super::node::{self, EngineNode};
 use schism::host::{Host, lock};
 use schism::kv::{Key, Value};
-use schism::systems::storage::durable::{Engine, Machine};
-use schism::systems::storage::process;
-use schism::systems::{Deployment, Process};
+use schism::systems::storage::durable::{AppliedState, EngineTypes};
+use schism::systems::storage::supervisor;
+use schism::systems::{Deployment, ProcessFuture};
 use schism::trace::HostId;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,37 +14,37 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The state machine of a node's latest process.
-pub(crate) type Latest<E> = Rc<RefCell<Option<Arc<Mutex<Machine<E>>>>>>;
+/// A handle to the state machine of a node's most recent process.
+pub(crate) type StateMachineSlot<E> = Rc<RefCell<Option<Arc<Mutex<AppliedState<E>>>>>>;
 
-/// The nodes of a cluster, by what their latest processes know.
-pub(crate) struct Nodes<E: Engine> {
-    latest: BTreeMap<HostId, Latest<E>>,
+/// The nodes of a cluster, each with the state machine of its most recent process.
+pub(crate) struct ClusterNodes<E: EngineTypes> {
+    state_machines: BTreeMap<HostId, StateMachineSlot<E>>,
 }
 
-impl<E: Engine + 'static> Nodes<E> {
-    /// The nodes of a deployment, before any process has run.
-    pub(crate) fn new(deployment: &Deployment) -> Nodes<E> {
-        Nodes { latest: deployment.nodes().map(|node| (node, Latest::default())).collect() }
+impl<E: EngineTypes + 'static> ClusterNodes<E> {
+    /// Creates the nodes of `deployment`. No process is started.
+    pub(crate) fn new(deployment: &Deployment) -> ClusterNodes<E> {
+        ClusterNodes { state_machines: deployment.nodes().map(|node| (node, StateMachineSlot::default())).collect() }
     }
 
-    /// A process that drives what `start` makes of a host's disk, with a tick of this length; its calls wait until the
-    /// deadline.
-    pub(crate) fn process<D: node::Engine>(
+    /// Returns a process that drives the engine created by `start`. `tick` is the tick interval and `deadline` is the
+    /// RPC timeout.
+    pub(crate) fn process<D: node::EngineDriver>(
         &self,
         host: Host,
         (tick, deadline): (Duration, Duration),
-        start: impl Fn(&Host, &Latest<E>) -> Result<D, Box<dyn Error>> + 'static,
-    ) -> Process {
-        let latest = self.latest[&host.id()].clone();
-        Box::pin(process::supervise(host, async move |host: &Host| -> Result<_, Box<dyn Error>> {
-            Ok(Node::new(host, tick, deadline, start(host, &latest)?))
+        start: impl Fn(&Host, &StateMachineSlot<E>) -> Result<D, Box<dyn Error>> + 'static,
+    ) -> ProcessFuture {
+        let latest = self.state_machines[&host.id()].clone();
+        Box::pin(supervisor::supervise(host, async move |host: &Host| -> Result<_, Box<dyn Error>> {
+            Ok(EngineNode::new(host, tick, deadline, start(host, &latest)?))
         }))
     }
 
-    /// The key-value map of a node at this moment, whether its process runs or not.
+    /// Returns the current key-value map of `node`, even if its process is not running.
     pub(crate) fn values(&self, node: HostId) -> BTreeMap<Key, Value> {
-        let machine = self.latest[&node].borrow().clone();
+        let machine = self.state_machines[&node].borrow().clone();
         machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone())
     }
 }

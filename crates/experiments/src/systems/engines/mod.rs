@@ -1,13 +1,16 @@
-//! Other people's engines under the store: same commands, sessions, disk and clients as the systems on openraft.
+//! The store on third-party engines, with the same commands, sessions, storage and clients as the openraft systems.
 //!
-//! These engines have no network, clock or disk of their own. A node of ours drives them: it hands them messages and
-//! ticks, makes durable what they ask for, and sends what they say.
+//! These engines perform no I/O. A node feeds them messages and ticks, persists their state, and sends their output.
 //!
-//! * [`raft_rs`]: tikv's Raft. [`omnipaxos`]: Sequence Paxos.
-//! * `cluster`: the nodes of a cluster. `node`: a node on any engine. `mailroom`: messages over the host's transport. `pending`: clients that wait.
+//! * [`raft_rs`]: TiKV's Raft implementation.
+//! * [`omnipaxos`]: Sequence Paxos.
+//! * `cluster`: the nodes of a cluster.
+//! * `node`: the engine-independent node.
+//! * `mailbox`: one-way messages over the host's RPC transport.
+//! * `pending`: client requests that await a response.
 
 mod cluster;
-mod mailroom;
+mod mailbox;
 mod node;
 pub(crate) mod omnipaxos;
 mod pending;

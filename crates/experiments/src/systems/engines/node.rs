@@ -1,13 +1,13 @@
-//! One node: the task that drives its engine, and the requests that come to it. The same for every engine.
+//! The engine-independent node: the task that drives the engine, and its request handlers.
 
-use super::mailroom::{Arrival, Batch, Mailroom};
-use super::pending::{Asked, ReplyTo};
+use super::mailbox::{Mailbox, NetworkInput, ResponseBatch};
+use super::pending::{ClientRequest, ResponseSender};
 use schism::host::Host;
-use schism::host::transport::Incoming;
-use schism::systems::Reconfigured;
-use schism::systems::message::{decode, encode};
-use schism::systems::protocol::Request;
-use schism::systems::storage::process;
+use schism::host::transport::IncomingRequest;
+use schism::systems::ReconfigureResult;
+use schism::systems::codec::{decode, encode};
+use schism::systems::protocol::ClientRequest;
+use schism::systems::storage::supervisor;
 use schism::trace::{HostSet, MessageKind};
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -15,130 +15,132 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
-/// An engine between its inputs and its outputs.
-pub(crate) trait Engine: 'static {
-    /// A message of a peer, or the end of a call to one.
-    fn arrived(&mut self, arrival: Arrival);
+/// A consensus engine driven by a node's event loop.
+pub(crate) trait EngineDriver: 'static {
+    /// Handles a message from a peer or the completion of a call.
+    fn handle_input(&mut self, input: NetworkInput);
 
-    /// A tick of the clock.
+    /// Advances the engine's clock by one tick.
     fn tick(&mut self);
 
-    /// A client's request.
-    fn ask(&mut self, asked: Asked);
+    /// Handles a client request.
+    fn handle_request(&mut self, request: ClientRequest);
 
-    /// An administrator's request for a set of voters.
-    fn change_members(&mut self, _voters: HostSet, reply_to: ReplyTo) {
+    /// Handles a request to change the set of voters. The default implementation rejects it.
+    fn change_members(&mut self, _voters: HostSet, reply_to: ResponseSender) {
         // The administrator may have stopped waiting.
-        let _ = reply_to.send(encode(&Reconfigured::Refused { hint: None }));
+        let _ = reply_to.send(encode(&ReconfigureResult::Refused { hint: None }));
     }
 
-    /// Does all that follows from the inputs: makes durable, sends, applies.
+    /// Persists, sends and applies everything that results from the inputs so far.
     ///
     /// # Errors
-    /// When the disk refuses. The process must end then.
-    fn settle(&mut self, mailroom: &Rc<Mailroom>, batch: &mut Batch) -> impl Future<Output = io::Result<()>>;
+    /// Returns an error if a disk operation fails. The process must then exit.
+    fn process_ready(
+        &mut self,
+        mailbox: &Rc<Mailbox>,
+        batch: &mut ResponseBatch,
+    ) -> impl Future<Output = io::Result<()>>;
 
-    /// Answers the clients for whom that was enough.
-    fn answer(&mut self);
+    /// Responds to the clients whose requests have completed.
+    fn respond_to_clients(&mut self);
 }
 
-/// A request for the engine.
-enum Work {
-    Command(Asked),
-    Members(HostSet, ReplyTo),
+enum EngineRequest {
+    Command(ClientRequest),
+    Members(HostSet, ResponseSender),
 }
 
-/// One process.
-pub(crate) struct Node<E> {
+/// One process of a node.
+pub(crate) struct EngineNode<E> {
     host: Host,
     tick: Duration,
-    mailroom: Rc<Mailroom>,
-    work: RefCell<Vec<Work>>,
+    mailbox: Rc<Mailbox>,
+    requests: RefCell<Vec<EngineRequest>>,
     is_tick_due: Cell<bool>,
     failure: Notify,
-    /// Taken by the task that drives it.
+    /// The engine, until the driver task takes it.
     engine: RefCell<Option<E>>,
 }
 
-impl<E: Engine> Node<E> {
-    /// A node on an engine. A call of it waits `deadline` for its reply.
-    pub(crate) fn new(host: &Host, tick: Duration, deadline: Duration, engine: E) -> Rc<Node<E>> {
-        Rc::new(Node {
+impl<E: EngineDriver> EngineNode<E> {
+    /// Creates a node that drives `engine`. `deadline` is the timeout for outgoing calls.
+    pub(crate) fn new(host: &Host, tick: Duration, deadline: Duration, engine: E) -> Rc<EngineNode<E>> {
+        Rc::new(EngineNode {
             host: host.clone(),
             tick,
-            mailroom: Mailroom::new(host.clone(), deadline),
-            work: RefCell::default(),
+            mailbox: Mailbox::new(host.clone(), deadline),
+            requests: RefCell::default(),
             is_tick_due: Cell::new(false),
             failure: Notify::new(),
             engine: RefCell::new(Some(engine)),
         })
     }
 
-    /// Counts time for the engine. A tick that finds the node at its disk waits for it; further ones are dropped, as an
-    /// interval timer does.
-    async fn keep_time(self: Rc<Self>) {
-        while !self.mailroom.is_closed() {
+    /// Generates ticks. While the node waits for its disk, one tick stays pending and the rest are dropped.
+    async fn run_ticker(self: Rc<Self>) {
+        while !self.mailbox.is_closed() {
             self.host.sleep(self.tick).await;
             self.is_tick_due.set(true);
-            self.mailroom.wake();
+            self.mailbox.wake();
         }
     }
 
     /// Drives the engine until the disk fails.
     async fn drive(self: Rc<Self>) {
-        let mut engine = self.engine.take().expect("one task drives a node");
+        let mut engine = self.engine.take().expect("only one task drives the engine");
         loop {
-            self.mailroom.work().await;
-            if let Err(error) = self.batch(&mut engine).await {
-                tracing::error!("{:?} stops: {error}", self.host);
-                self.mailroom.close();
+            self.mailbox.wait_for_work().await;
+            if let Err(error) = self.process_batch(&mut engine).await {
+                tracing::error!("{:?} is stopping: {error}", self.host);
+                self.mailbox.close();
                 self.failure.notify_one();
                 return;
             }
         }
     }
 
-    /// Hands over all that came, and then does all that the engine asks for.
-    async fn batch(&self, engine: &mut E) -> io::Result<()> {
-        let (arrived, mut batch) = self.mailroom.batch();
-        arrived.into_iter().for_each(|arrival| engine.arrived(arrival));
+    /// Feeds all queued input to the engine and processes its output.
+    async fn process_batch(&self, engine: &mut E) -> io::Result<()> {
+        let (inputs, mut batch) = self.mailbox.take_batch();
+        inputs.into_iter().for_each(|input| engine.handle_input(input));
         if self.is_tick_due.take() {
             engine.tick();
         }
-        for work in self.work.take() {
-            match work {
-                Work::Command(asked) => engine.ask(asked),
-                Work::Members(voters, reply_to) => engine.change_members(voters, reply_to),
+        for queued in self.requests.take() {
+            match queued {
+                EngineRequest::Command(request) => engine.handle_request(request),
+                EngineRequest::Members(voters, reply_to) => engine.change_members(voters, reply_to),
             }
         }
-        engine.settle(&self.mailroom, &mut batch).await?;
+        engine.process_ready(&self.mailbox, &mut batch).await?;
         batch.reply();
-        engine.answer();
+        engine.respond_to_clients();
         Ok(())
     }
 }
 
-impl<E: Engine> process::Node for Node<E> {
-    fn begin(self: &Rc<Self>) {
-        self.host.spawn(self.clone().keep_time());
+impl<E: EngineDriver> supervisor::SupervisedNode for EngineNode<E> {
+    fn spawn_tasks(self: &Rc<Self>) {
+        self.host.spawn(self.clone().run_ticker());
         self.host.spawn(self.clone().drive());
     }
 
-    async fn answer(self: Rc<Self>, incoming: Incoming) -> Option<Vec<u8>> {
+    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
         let (reply_to, answer) = oneshot::channel();
-        let work = match incoming.kind {
+        let request = match incoming.kind {
             MessageKind::Request => {
-                let Request { command } = decode(&incoming.payload)?;
-                Work::Command(Asked { command, reply_to })
+                let ClientRequest { command } = decode(&incoming.payload)?;
+                EngineRequest::Command(ClientRequest { command, reply_to })
             }
-            MessageKind::Members => Work::Members(decode(&incoming.payload)?, reply_to),
-            _ => return self.mailroom.receive(incoming).await,
+            MessageKind::Members => EngineRequest::Members(decode(&incoming.payload)?, reply_to),
+            _ => return self.mailbox.receive(incoming).await,
         };
-        if self.mailroom.is_closed() {
+        if self.mailbox.is_closed() {
             return None;
         }
-        self.work.borrow_mut().push(work);
-        self.mailroom.wake();
+        self.requests.borrow_mut().push(request);
+        self.mailbox.wake();
         answer.await.ok()
     }
 

@@ -1,72 +1,75 @@
-//! The clients that wait for an answer of a node: for their commands to be applied, or for their reads to be allowed.
+//! Client requests that are waiting for a command to be applied or a read to be confirmed.
 
 use schism::host::Host;
-use schism::kv::{Applied, Command, Response, Tag};
-use schism::systems::message::encode;
-use schism::systems::protocol::Reply;
+use schism::kv::{ApplyResult, Command, RequestId, Response};
+use schism::systems::codec::encode;
+use schism::systems::protocol::ClientReply;
 use schism::trace::HostId;
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
-/// The way back to a client.
-pub(crate) type ReplyTo = oneshot::Sender<Vec<u8>>;
+/// The channel on which a response is sent to the client.
+pub(crate) type ResponseSender = oneshot::Sender<Vec<u8>>;
 
-/// A request that waits for the engine.
-pub(crate) struct Asked {
-    /// What the client wants.
+/// A client request that has not been answered yet.
+pub(crate) struct ClientRequest {
+    /// The command to execute.
     pub command: Command,
-    /// The way back to it.
-    pub reply_to: ReplyTo,
+    /// The channel for the response.
+    pub reply_to: ResponseSender,
 }
 
-impl Asked {
-    /// Answers the client, which may have stopped waiting.
-    pub(crate) fn answer(self, reply: &Reply) {
+impl ClientRequest {
+    /// Sends `reply`, ignoring a client that has stopped waiting.
+    pub(crate) fn respond(self, reply: &ClientReply) {
         let _ = self.reply_to.send(encode(reply));
     }
 
-    /// Says that the command may have an effect, or not.
-    pub(crate) fn leave_open(self) {
-        self.answer(&Reply::Unknown);
+    /// Responds that the command may or may not take effect.
+    pub(crate) fn respond_indeterminate(self) {
+        self.respond(&ClientReply::Unknown);
     }
 
-    /// Refuses the command, which has had no effect and will have none.
-    pub(crate) fn refuse(self, hint: Option<HostId>) {
-        self.answer(&Reply::Refused { hint });
+    /// Rejects the command, guaranteeing that it will not take effect. `hint` names the likely leader.
+    pub(crate) fn reject(self, hint: Option<HostId>) {
+        self.respond(&ClientReply::Refused { hint });
     }
 }
 
-/// The clients whose commands are in the log, or under way into it.
+/// The requests whose commands have been proposed but not yet applied.
 #[derive(Default)]
-pub(crate) struct Pending {
-    proposed: BTreeMap<Tag, Vec<Asked>>,
+pub(crate) struct PendingProposals {
+    proposed: BTreeMap<RequestId, Vec<ClientRequest>>,
 }
 
-impl Pending {
-    /// A command was handed to the engine.
-    pub(crate) fn proposed(&mut self, asked: Asked) {
-        self.proposed.entry(asked.command.tag).or_default().push(asked);
+impl PendingProposals {
+    /// Registers a request whose command was passed to the engine.
+    pub(crate) fn insert(&mut self, request: ClientRequest) {
+        self.proposed.entry(request.command.request_id).or_default().push(request);
     }
 
-    /// A command was applied, in this term.
-    pub(crate) fn applied(&mut self, host: &Host, command: &Command, applied: Applied, term: u64) {
-        for asked in self.proposed.remove(&command.tag).unwrap_or_default() {
+    /// Responds to the requests for `command`, which was applied in `term`.
+    pub(crate) fn complete(&mut self, host: &Host, command: &Command, applied: ApplyResult, term: u64) {
+        for request in self.proposed.remove(&command.request_id).unwrap_or_default() {
             let reply = match applied {
-                Applied::Fresh(outcome) | Applied::Repeated(outcome) => acknowledge(host, command, outcome, term),
-                Applied::Stale => Reply::Unknown,
+                ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => {
+                    acknowledge(host, command, outcome, term)
+                }
+                ApplyResult::Stale => ClientReply::Unknown,
             };
-            asked.answer(&reply);
+            request.respond(&reply);
         }
     }
 
-    /// This node leads no more. What becomes of the commands, it will not learn.
-    pub(crate) fn abandon(&mut self, tell: fn(Asked)) {
-        std::mem::take(&mut self.proposed).into_values().flatten().for_each(tell);
+    /// Passes every pending request to `respond`. Called when the node loses leadership and can no longer learn the
+    /// outcomes.
+    pub(crate) fn abandon(&mut self, respond: fn(ClientRequest)) {
+        std::mem::take(&mut self.proposed).into_values().flatten().for_each(respond);
     }
 }
 
-/// Acknowledges a command.
-pub(crate) fn acknowledge(host: &Host, command: &Command, outcome: Response, term: u64) -> Reply {
-    host.record_acknowledge(command.tag, command.op.key(), term);
-    Reply::Ok { outcome, acknowledged_by: host.id(), term }
+/// Records the acknowledgement of `command` and returns the reply.
+pub(crate) fn acknowledge(host: &Host, command: &Command, outcome: Response, term: u64) -> ClientReply {
+    host.record_acknowledge(command.request_id, command.op.key(), term);
+    ClientReply::Ok { outcome, acknowledged_by: host.id(), term }
 }

@@ -1,80 +1,85 @@
-//! What the design promises, under real runs.
+//! End-to-end tests of the store on raft-rs and OmniPaxos.
 
 use crate::systems;
-use crate::systems::planted::Bug;
-use crate::systems::transplants;
+use crate::systems::injected::Bug;
+use crate::systems::ported_bugs;
 use schism::check::CheckName;
 use schism::run::System;
-use schism::run::{Options, Run, Verdict, run};
-use schism::scenario::{Scenario, Situation, load};
-use schism::trace::{MessageKind, Role, What};
+use schism::run::{CompletedRun, RunOptions, Verdict, run};
+use schism::scenario::{CoveragePoint, Scenario, load};
+use schism::trace::{EventKind, MessageKind, Role};
 
 const ENGINES: [System; 2] = [systems::RAFT_RS, systems::OMNIPAXOS];
 
-fn ran(scenario: &str, system: System, seed: u64) -> Run {
-    run(&load(scenario).expect("it is embedded"), system, seed, &Options::default()).expect("it runs")
+fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
+    run(&load(scenario).expect("the scenario is embedded"), system, seed, &RunOptions::default())
+        .expect("the run is valid")
 }
 
 #[test]
-fn a_cut_and_a_death_lose_nothing_and_a_run_replays() {
+fn partitions_and_crashes_lose_no_writes_and_runs_replay() {
     for system in ENGINES {
         for scenario in ["split-brain", "power-loss"] {
-            let outcome = ran(scenario, system, 3).outcome;
+            let outcome = run_scenario(scenario, system, 3).outcome;
             assert_eq!(outcome.verdict, Verdict::Pass, "{scenario} under {system}: {:?}", outcome.violations);
             assert!(outcome.acked > 0 && outcome.converged, "{scenario} under {system}");
         }
-        let [one, again] = [(); 2].map(|()| ran("failover", system, 5).outcome);
-        assert_eq!((one.verdict, one.digest), (Verdict::Pass, again.digest), "{system}: {:?}", one.violations);
-        assert!(one.acked > 0 && one.converged, "{system}");
+        let [first, second] = [(); 2].map(|()| run_scenario("failover", system, 5).outcome);
+        assert_eq!((first.verdict, first.digest), (Verdict::Pass, second.digest), "{system}: {:?}", first.violations);
+        assert!(first.acked > 0 && first.converged, "{system}");
     }
 }
 
 #[test]
-fn raft_rs_records_all_that_rafts_checks_read() {
-    let run = ran("chaos", systems::RAFT_RS, 1);
+fn raft_rs_records_every_event_needed_by_raft_checks() {
+    let run = run_scenario("chaos", systems::RAFT_RS, 1);
     assert_eq!(run.outcome.failed_checks(), Vec::<String>::new());
     assert_eq!(run.outcome.inapplicable, []);
-    let has = |wanted: fn(&What) -> bool| run.trace.events.iter().any(|event| wanted(&event.what));
-    assert!(has(|what| matches!(what, What::Vote { committed: true, .. })));
-    assert!(has(|what| matches!(what, What::Role { role: Role::Primary, .. })));
-    assert!(has(|what| matches!(what, What::Append { at, .. } if at.leader.0 > 0)), "entries have their leaders");
-    assert!(!has(|what| matches!(what, What::Append { at, .. } if at.leader.0 == 0)), "all of them");
-    assert!(has(|what| matches!(what, What::Commit { .. })) && has(|what| matches!(what, What::Members { .. })));
-    assert!(has(|what| matches!(what, What::SnapshotBuilt { payload: Some(_), .. })));
-    assert!(has(|what| matches!(what, What::Send { class: MessageKind::Heartbeat, .. })));
+    let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
+    assert!(has(|kind| matches!(kind, EventKind::Vote { committed: true, .. })));
+    assert!(has(|kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
+    assert!(has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)), "entries record their leader");
+    assert!(!has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 == 0)), "no entry lacks a leader");
+    assert!(
+        has(|kind| matches!(kind, EventKind::Commit { .. })) && has(|kind| matches!(kind, EventKind::Members { .. }))
+    );
+    assert!(has(|kind| matches!(kind, EventKind::SnapshotBuilt { payload: Some(_), .. })));
+    assert!(has(|kind| matches!(kind, EventKind::Send { class: MessageKind::Heartbeat, .. })));
 }
 
 #[test]
-fn of_omnipaxos_the_checks_that_need_rafts_log_say_that_they_do_not_apply() {
-    let run = ran("failover", systems::OMNIPAXOS, 1);
+fn raft_log_checks_are_inapplicable_to_omnipaxos() {
+    let run = run_scenario("failover", systems::OMNIPAXOS, 1);
     assert!(run.outcome.inapplicable.contains(&CheckName::LogMatching));
     assert!(!run.outcome.inapplicable.contains(&CheckName::Linearizability));
-    let has = |wanted: fn(&What) -> bool| run.trace.events.iter().any(|event| wanted(&event.what));
-    assert!(has(|what| matches!(what, What::ApplyEntry { .. })) && has(|what| matches!(what, What::Vote { .. })));
+    let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
+    assert!(
+        has(|kind| matches!(kind, EventKind::ApplyEntry { .. })) && has(|kind| matches!(kind, EventKind::Vote { .. }))
+    );
 }
 
 #[test]
-fn a_leader_that_answers_reads_by_belief_is_caught_and_the_sound_one_is_not() {
-    let checks = |system, seed| ran("clock-drift", system, seed).outcome.failed_checks();
-    let believing = transplants::system("raft-rs", Bug::ReadWithoutReadIndex);
-    let seed = (0..20).find(|seed| !checks(believing, *seed).is_empty());
-    let seed = seed.expect("a leader whose clock is slow answers reads after its time, under one of twenty seeds");
+fn reads_without_read_index_are_detected() {
+    let checks = |system, seed| run_scenario("clock-drift", system, seed).outcome.failed_checks();
+    let buggy = ported_bugs::system("raft-rs", Bug::ReadWithoutReadIndex);
+    let seed = (0..20).find(|seed| !checks(buggy, *seed).is_empty());
+    let seed = seed.expect("a leader with a slow clock serves a stale read within twenty seeds");
     assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());
 }
 
-/// A node is brought back when the latest snapshot is from the time without it, and then nothing more is written.
+/// A node rejoins while the latest snapshot predates its membership, and no further entries are written.
 #[test]
-fn a_node_that_joins_raft_rs_gets_a_snapshot_that_it_is_in() {
-    let run = ran("every-fault", systems::RAFT_RS, 111);
+fn joining_raft_rs_node_receives_snapshot_that_includes_it() {
+    let run = run_scenario("every-fault", systems::RAFT_RS, 111);
     assert_eq!(run.outcome.failed_checks(), Vec::<String>::new());
-    assert!(run.outcome.situations.contains_key(&Situation::MembersChanged), "{:?}", run.outcome.situations);
+    assert!(run.outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", run.outcome.coverage);
 }
 
-/// Members leave while their leader is cut off.
-const REMOVED: &str = r#"
+/// A scenario that removes members while their leader is isolated.
+const REMOVED_MEMBERS_SCENARIO: &str = r#"
 version = 1
 name = "removed"
-title = "Members leave while their leader is cut off"
+title = "Members are removed while their leader is isolated"
 [[sites]]
 name = "here"
 nodes = 5
@@ -108,11 +113,11 @@ at_ms = 1015
 for_ms = 1500
 "#;
 
-/// With this seed the removed leader's last follower is removed too, and knows of no other leader.
+/// With this seed, the removed leader's last follower is also removed and knows of no other leader.
 #[test]
-fn a_removed_node_sends_nobody_to_a_removed_leader() {
-    let scenario = Scenario::parse("removed.toml", REMOVED).unwrap();
-    let outcome = run(&scenario, systems::RAFT_RS, 6, &Options::default()).unwrap().outcome;
+fn removed_node_does_not_redirect_to_removed_leader() {
+    let scenario = Scenario::parse("removed.toml", REMOVED_MEMBERS_SCENARIO).unwrap();
+    let outcome = run(&scenario, systems::RAFT_RS, 6, &RunOptions::default()).unwrap().outcome;
     assert_eq!(outcome.failed_checks(), Vec::<String>::new());
-    assert!(outcome.situations.contains_key(&Situation::MembersChanged), "{:?}", outcome.situations);
+    assert!(outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", outcome.coverage);
 }

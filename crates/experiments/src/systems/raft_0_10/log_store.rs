@@ -1,13 +1,14 @@
-//! The log, the vote and the committed index of a node: read from memory, made durable through a [`WriteQueue`].
+//! A node's log, vote and commit index, read from memory and persisted through a [`WriteQueue`].
 //!
-//! openraft 0.10 goes on while entries are on their way to the disk, and a node takes no part in a majority before they
-//! are there. So an append returns at once, and its callback comes from the queue. A vote is durable when it is saved.
+//! openraft 0.10 continues while entries are being written, and counts a node towards a majority only once they are
+//! durable. An append therefore returns immediately, and the queue invokes its callback. Saving a vote waits for the
+//! disk.
 //!
-//! The committed index is durable before an entry is applied: one of the ways that openraft's contract
-//! (`RaftLogStorage::save_committed`) allows for a state machine that may lose what it applied.
+//! The commit index is made durable before an entry is applied. This is one of the options that
+//! `RaftLogStorage::save_committed` allows for a state machine that can lose applied entries.
 
 use super::types::{Change, Disk, Entry, LogId, Types, Vote};
-use crate::systems::rules::Rules;
+use crate::systems::hooks::NodeHooks;
 use openraft_0_10::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft_0_10::{OptionalSend, RaftLogReader};
 use schism::host::lock;
@@ -17,18 +18,18 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
 
-/// openraft's log storage on a [`Disk`].
+/// An openraft log store backed by a [`Disk`].
 #[derive(Clone)]
 pub(crate) struct LogStore {
     disk: Arc<Mutex<Disk>>,
     queue: WriteQueue<Change>,
-    rules: Rules<Types>,
+    hooks: NodeHooks<Types>,
 }
 
 impl LogStore {
-    /// A log store on this disk.
-    pub(crate) fn new(disk: Arc<Mutex<Disk>>, queue: WriteQueue<Change>, rules: Rules<Types>) -> LogStore {
-        LogStore { disk, queue, rules }
+    /// Creates a log store that writes `disk` through `queue`.
+    pub(crate) fn new(disk: Arc<Mutex<Disk>>, queue: WriteQueue<Change>, hooks: NodeHooks<Types>) -> LogStore {
+        LogStore { disk, queue, hooks }
     }
 }
 
@@ -50,7 +51,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let disk = lock(&self.disk);
-        Ok(LogState { last_purged_log_id: disk.purged, last_log_id: disk.last() })
+        Ok(LogState { last_purged_log_id: disk.purged, last_log_id: disk.last_position() })
     }
 
     async fn get_log_reader(&mut self) -> LogStore {
@@ -59,16 +60,16 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         lock(&self.disk).vote = Some(*vote);
-        self.queue.change(Change::Vote(*vote));
-        // A vote must be durable before it is answered: a node that forgot its vote could vote twice in one term, and
-        // the term could get two leaders (Raft paper, section 5.2).
+        self.queue.push(Change::Vote(*vote));
+        // A vote must be durable before it is granted. A node that forgot its vote could vote twice in one term and
+        // elect two leaders (Raft paper, section 5.2).
         self.queue.flushed().await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         lock(&self.disk).committed = committed;
-        self.queue.change(Change::Committed(committed));
-        // Only the state machine waits until this is durable: see the module's header.
+        self.queue.push(Change::Committed(committed));
+        // Only the state machine waits for this to be durable. See the module documentation.
         Ok(())
     }
 
@@ -82,9 +83,9 @@ impl RaftLogStorage<Types> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        self.queue.change(Change::Append(entries.clone()));
+        self.queue.push(Change::Append(entries.clone()));
         lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        if self.rules.waits_for_disk {
+        if self.hooks.waits_for_disk {
             self.queue.flush(|flushed| callback.io_completed(flushed));
         } else {
             self.queue.flush(|_| ());
@@ -94,11 +95,11 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        // Entries on their way to the disk are recorded once they are there, and only then as gone.
+        // Flush first, so that the trace records pending appends before their truncation.
         self.queue.flushed().await?;
         let from = last.map_or(0, |last| last.index + 1);
         lock(&self.disk).log.split_off(&from);
-        self.queue.change(Change::Truncate(from));
+        self.queue.push(Change::Truncate(from));
         Ok(())
     }
 
@@ -108,7 +109,7 @@ impl RaftLogStorage<Types> for LogStore {
             disk.log = disk.log.split_off(&(upto.index + 1));
             disk.purged = Some(upto);
         }
-        self.queue.change(Change::Purge(upto));
+        self.queue.push(Change::Purge(upto));
         Ok(())
     }
 }

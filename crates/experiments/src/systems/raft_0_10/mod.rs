@@ -1,22 +1,24 @@
-//! The replicated store on an alpha of openraft 0.10: the same store, disk and clients as on openraft 0.9.
+//! The store on an alpha release of openraft 0.10, with the same state machine, storage and clients as on 0.9.
 //!
-//! What is new in openraft 0.10 and shows here: appends do not wait for the disk; heartbeats have a client of their own; a
-//! snapshot is sent whole; a leader that is removed hands over; an error says whether a refused command was appended. No
-//! fence is needed: a replication task drops what it has read once another leader was accepted
+//! In 0.10, appends do not wait for the disk, heartbeats use a separate client, snapshots are sent in one piece, a
+//! removed leader transfers leadership, and errors say whether a rejected command was appended. No fence is needed,
+//! because a replication task discards the entries it has read once another leader is accepted
 //! (`replication/stream_state.rs:86` in 0.10.0-alpha.37).
 //!
-//! * [`node`]: how a node is put together. [`service`]: the client protocol and the administrator's.
+//! * [`node`]: node startup and request dispatch.
+//! * [`service`]: client and membership requests.
 //! * [`network`]: RPCs over the host's transport.
-//! * [`log_store`], [`state_machine`]: a node's state behind openraft's storage traits. `schism_openraft`
-//!   records what is done to it.
-//! * [`rules`]: what a node does beside openraft. `planted`: the same with a bug.
-//! * [`types`], `runtime`: openraft's type parameters; time, tasks and randomness from the host.
+//! * [`log_store`], [`state_machine`]: openraft's storage traits, traced by `schism_openraft`.
+//! * [`hooks`]: the node behaviour that injected bugs override.
+//! * `injected`: the hooks for each injected bug.
+//! * [`types`]: openraft's type parameters.
+//! * `runtime`: time, tasks and randomness from the host.
 
+pub(crate) mod hooks;
+mod injected;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod node;
-mod planted;
-pub(crate) mod rules;
 mod runtime;
 pub(crate) mod service;
 pub(crate) mod state_machine;
@@ -25,16 +27,16 @@ pub(crate) mod types;
 #[cfg(test)]
 mod tests;
 
-use crate::systems::planted::Bug;
-use node::{Latest, Setup};
+use crate::systems::injected::Bug;
+use hooks::Raft010Hooks;
+use node::{Raft010NodeConfig, StateMachineSlot};
 use openraft_0_10::{Config, EmptyNode, SnapshotPolicy};
-use rules::Rules;
 use schism::host::{Host, lock};
 use schism::kv::{Key, Value};
 use schism::systems::protocol;
-use schism::systems::storage::durable::{LAG_FOR_SNAPSHOT, LOGS_KEPT, LOGS_PER_SNAPSHOT};
-use schism::systems::storage::process;
-use schism::systems::{Cluster, Deployment, Process, Reconfiguration, Reconfiguring};
+use schism::systems::storage::durable::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
+use schism::systems::storage::supervisor;
+use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
 use schism::trace::HostId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -42,38 +44,38 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::node_id;
 
-/// A Raft cluster.
+/// A cluster of openraft 0.10 nodes.
 pub(crate) struct Raft010Cluster {
-    setup: Rc<Setup>,
-    nodes: BTreeMap<HostId, Latest>,
+    setup: Rc<Raft010NodeConfig>,
+    nodes: BTreeMap<HostId, StateMachineSlot>,
 }
 
 impl Raft010Cluster {
-    /// A fresh cluster with all nodes of `deployment` as voters.
+    /// Creates a cluster in which every node of `deployment` is a voter.
     ///
     /// # Panics
-    /// If the deployment's time-outs are no valid Raft configuration. Scenarios are validated before, so theirs are.
+    /// Panics if the deployment's timeouts are not a valid Raft configuration. Scenario validation rules this out.
     pub(crate) fn new(deployment: &Deployment) -> Raft010Cluster {
-        Raft010Cluster::with(deployment, Rules::default())
+        Raft010Cluster::with_hooks(deployment, Raft010Hooks::default())
     }
 
-    /// The same, but a leader that restarts goes on leading in its term.
+    /// Creates a cluster in which a restarted leader resumes leading in the same term.
     ///
     /// # Panics
-    /// As [`Raft010Cluster::new`].
-    pub(crate) fn restored(deployment: &Deployment) -> Raft010Cluster {
-        Raft010Cluster::with(deployment, Rules { restores_leader: true, ..Rules::default() })
+    /// Panics under the same conditions as [`Raft010Cluster::new`].
+    pub(crate) fn with_leader_restore(deployment: &Deployment) -> Raft010Cluster {
+        Raft010Cluster::with_hooks(deployment, Raft010Hooks { restores_leader: true, ..Raft010Hooks::default() })
     }
 
-    /// The same, all of whose nodes have a bug.
+    /// Creates a cluster in which every node has `bug`.
     ///
     /// # Panics
-    /// For a bug that is not planted here, and as [`Raft010Cluster::new`].
-    pub(crate) fn bugged(deployment: &Deployment, bug: Bug) -> Raft010Cluster {
-        Raft010Cluster::with(deployment, planted::rules(bug))
+    /// Panics if `bug` has not been ported to openraft 0.10, or under the same conditions as [`Raft010Cluster::new`].
+    pub(crate) fn with_bug(deployment: &Deployment, bug: Bug) -> Raft010Cluster {
+        Raft010Cluster::with_hooks(deployment, injected::hooks_for(bug))
     }
 
-    fn with(deployment: &Deployment, rules: Rules) -> Raft010Cluster {
+    fn with_hooks(deployment: &Deployment, hooks: Raft010Hooks) -> Raft010Cluster {
         let millis = |span: Duration| span.as_millis() as u64;
         let config = Config {
             cluster_name: "schism".to_owned(),
@@ -81,38 +83,38 @@ impl Raft010Cluster {
             election_timeout_min: millis(deployment.election.0),
             election_timeout_max: millis(deployment.election.1),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
-            max_in_snapshot_log_to_keep: deployment.kept_entries.unwrap_or(LOGS_KEPT),
-            replication_lag_threshold: LAG_FOR_SNAPSHOT,
+            max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+            replication_lag_threshold: SNAPSHOT_LAG_THRESHOLD,
             purge_batch_size: 1,
             install_snapshot_timeout: millis(deployment.election.0),
-            enable_leader_restore: Some(rules.restores_leader),
+            enable_leader_restore: Some(hooks.restores_leader),
             ..Config::default()
         };
-        let config = Arc::new(config.validate().expect("scenario time-outs are validated"));
+        let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
         let members = deployment.nodes().map(|node| (node_id(node), EmptyNode {})).collect();
         Raft010Cluster {
-            setup: Rc::new(Setup { config, members, rules }),
-            nodes: deployment.nodes().map(|node| (node, Latest::default())).collect(),
+            setup: Rc::new(Raft010NodeConfig { config, members, hooks }),
+            nodes: deployment.nodes().map(|node| (node, StateMachineSlot::default())).collect(),
         }
     }
 }
 
 impl Cluster for Raft010Cluster {
-    fn process(&self, host: Host) -> Process {
-        let (setup, latest) = (self.setup.clone(), self.nodes[&host.id()].clone());
-        Box::pin(process::supervise(host, async move |host: &Host| node::start(&setup, host, &latest).await))
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let (setup, slot) = (self.setup.clone(), self.nodes[&host.id()].clone());
+        Box::pin(supervisor::supervise(host, async move |host: &Host| node::start(&setup, host, &slot).await))
     }
 
     fn replicates_log(&self) -> bool {
         true
     }
 
-    fn state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         let machine = self.nodes[&node].borrow().clone();
         Some(machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone()))
     }
 
-    fn reconfigure<'a>(&'a self, request: Reconfiguration<'a>) -> Option<Reconfiguring<'a>> {
-        Some(protocol::reconfigure(request))
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        Some(protocol::send_reconfigure(request))
     }
 }

@@ -10,66 +10,66 @@ use openraft_0_10::raft::{
 };
 use openraft_0_10::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use schism::host::Host;
-use schism::host::transport::{CallError, Incoming};
-use schism::systems::message::{decode, encode};
+use schism::host::transport::{CallError, IncomingRequest};
+use schism::systems::codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::future::Future;
 use std::time::Duration;
 
-/// openraft's pause before it calls an unreachable node again; the same as in the store on openraft 0.9.
-const BACKOFF: Duration = Duration::from_millis(200);
+/// The delay before openraft retries an unreachable node. Matches the store on openraft 0.9.
+const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
 
-/// The result of an RPC: the peer's answer, or the reason why there is none.
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
-/// Makes the client for each peer.
+/// The factory for per-peer RPC clients.
 pub(crate) struct Network {
     host: Host,
 }
 
 impl Network {
-    /// Calls from `host`.
+    /// Creates a network that sends from `host`.
     pub(crate) fn new(host: Host) -> Network {
         Network { host }
     }
 }
 
 impl RaftNetworkFactory<Types> for Network {
-    type Network = Peer;
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> Peer {
-        Peer { host: self.host.clone(), target: host_id(target), append: MessageKind::AppendEntries }
+    async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> PeerClient {
+        PeerClient { host: self.host.clone(), target: host_id(target), append_kind: MessageKind::AppendEntries }
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, node: &EmptyNode) -> Peer {
-        Peer { append: MessageKind::Heartbeat, ..self.new_client(target, node).await }
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &EmptyNode) -> PeerClient {
+        PeerClient { append_kind: MessageKind::Heartbeat, ..self.new_client(target, node).await }
     }
 }
 
-/// Calls to one peer. Calls may overlap: openraft has a client for entries, one for heartbeats, and one for snapshots.
-pub(crate) struct Peer {
+/// An RPC client for one peer. Calls may overlap, because openraft uses separate clients for entries, heartbeats and
+/// snapshots.
+pub(crate) struct PeerClient {
     host: Host,
     target: HostId,
-    /// What `AppendEntries` is called: a heartbeat is one without entries.
-    append: MessageKind,
+    /// The message kind used for `AppendEntries`: `Heartbeat` on the heartbeat client.
+    append_kind: MessageKind,
 }
 
-impl Peer {
+impl PeerClient {
     async fn call<T: DeserializeOwned>(
         &self,
         kind: MessageKind,
         request: impl Serialize,
         option: RPCOption,
     ) -> RpcResult<T> {
-        // openraft drops this future at the hard limit. Ending at the soft limit lets the transport count the missed
-        // deadline.
+        // openraft drops this future at the hard limit. Timing out at the soft limit lets the transport count the
+        // missed deadline.
         let deadline = option.soft_ttl();
         let reply = self.host.transport().call(self.target, kind, encode(&request), deadline, None).await;
         let bytes = reply.map_err(|error| match error {
-            // openraft pauses before it calls an unreachable peer again. A lost message should be sent again at once,
-            // so only a request that was never sent counts as unreachable.
+            // openraft backs off before retrying an unreachable peer. A lost message should be retried immediately, so
+            // only a request that was never sent counts as unreachable.
             CallError::NotSent => RPCError::Unreachable(Unreachable::new(&error)),
             CallError::Deadline | CallError::Broken => RPCError::Network(NetworkError::new(&error)),
         })?;
@@ -77,7 +77,7 @@ impl Peer {
     }
 }
 
-impl RaftNetworkV2<Types> for Peer {
+impl RaftNetworkV2<Types> for PeerClient {
     type SnapshotData = Vec<u8>;
 
     async fn append_entries(
@@ -85,7 +85,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<AppendEntriesResponse<Types>> {
-        self.call(self.append, rpc, option).await
+        self.call(self.append_kind, rpc, option).await
     }
 
     async fn vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> RpcResult<VoteResponse<Types>> {
@@ -103,7 +103,7 @@ impl RaftNetworkV2<Types> for Peer {
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            answer = sending => Ok(answer?),
+            response = sending => Ok(response?),
         }
     }
 
@@ -116,13 +116,13 @@ impl RaftNetworkV2<Types> for Peer {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(BACKOFF)))
+        Some(Backoff::new(std::iter::repeat(UNREACHABLE_BACKOFF)))
     }
 }
 
-/// Hands a peer's RPC to the Raft node; `None` when it is not one of Raft's RPCs, cannot be decoded, or finds the node
-/// stopped.
-pub(crate) async fn answer(raft: &Raft, incoming: &Incoming) -> Option<Vec<u8>> {
+/// Passes a peer's RPC to the Raft node. Returns `None` if the message is not a Raft RPC or cannot be decoded, or if
+/// the node has stopped.
+pub(crate) async fn handle_rpc(raft: &Raft, incoming: &IncomingRequest) -> Option<Vec<u8>> {
     let payload = &incoming.payload;
     match incoming.kind {
         MessageKind::AppendEntries | MessageKind::Heartbeat => {

@@ -1,39 +1,39 @@
-//! One node: how it starts from its disk, and which requests it answers.
+//! Node startup and request dispatch.
 
+use super::hooks::Raft010Hooks;
 use super::log_store::LogStore;
 use super::network::{self, Network};
-use super::rules::Rules;
 use super::service::Service;
 use super::state_machine::{Raft, StateMachine};
 use super::types::{Entry, Machine, NodeId, Types, command, node_id};
 use openraft_0_10::async_runtime::watch::WatchReceiver;
 use openraft_0_10::{Config, EmptyNode};
 use schism::host::Host;
-use schism::host::transport::Incoming;
-use schism::kv::Tag;
+use schism::host::transport::IncomingRequest;
+use schism::kv::RequestId;
 use schism::rng;
-use schism::systems::storage::survey::survey;
+use schism::systems::storage::durability_probe::durability_probe;
 use schism::systems::storage::write_queue::WriteQueue;
-use schism::systems::storage::{layout, process};
+use schism::systems::storage::{layout, supervisor};
 use schism::trace::MessageKind;
-use schism_openraft::{ObservedLog, ObservedMachine};
+use schism_openraft::{ObservedLog, ObservedStateMachine};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-/// The state machine of a node's latest process, for reading its state from outside.
-pub(crate) type Latest = Rc<RefCell<Option<Arc<Mutex<Machine>>>>>;
+/// A handle to the state machine of a node's most recent process, for external inspection.
+pub(crate) type StateMachineSlot = Rc<RefCell<Option<Arc<Mutex<Machine>>>>>;
 
-/// The settings that all nodes of a cluster share.
-pub(crate) struct Setup {
+/// The configuration shared by all nodes of a cluster.
+pub(crate) struct Raft010NodeConfig {
     /// openraft's configuration.
     pub config: Arc<Config>,
-    /// The nodes that found the cluster, all voters.
+    /// The initial members, all of which are voters.
     pub members: BTreeMap<NodeId, EmptyNode>,
-    /// What a node does beside openraft.
-    pub rules: Rules,
+    /// The overridable node behaviour.
+    pub hooks: Raft010Hooks,
 }
 
 /// A running node.
@@ -42,48 +42,55 @@ pub(crate) struct Node {
     service: Service,
 }
 
-fn tag(entry: &Entry) -> Option<Tag> {
-    command(entry).map(|command| command.tag)
+fn request_id_of(entry: &Entry) -> Option<RequestId> {
+    command(entry).map(|command| command.request_id)
 }
 
-/// Starts a node from the state on its disk. The first node also founds the cluster.
+/// Starts a node from the state on its disk. The first node also initializes the cluster.
 ///
 /// # Errors
-/// When the storage cannot be opened or read, or Raft cannot start on it.
-pub(crate) async fn start(setup: &Setup, host: &Host, latest: &Latest) -> Result<Rc<Node>, Box<dyn Error>> {
-    let rules = setup.rules.store;
-    let database = (rules.open)(host)?;
+/// Returns an error if the storage cannot be opened or read, or if Raft fails to start.
+pub(crate) async fn start(
+    setup: &Raft010NodeConfig,
+    host: &Host,
+    slot: &StateMachineSlot,
+) -> Result<Rc<Node>, Box<dyn Error>> {
+    let hooks = setup.hooks.store;
+    let database = (hooks.open)(host)?;
     let (disk, machine) = layout::load::<Types>(&database)?;
-    let disk = (rules.remember)(disk);
+    let disk = (hooks.recover)(disk);
     let (disk, machine) = (Arc::new(Mutex::new(disk)), Arc::new(Mutex::new(machine)));
-    *latest.borrow_mut() = Some(machine.clone());
-    let queue =
-        WriteQueue::new(host.clone(), database, layout::write).on_failure(rules.failures).surveyed(survey(host));
-    let log = LogStore::new(disk.clone(), queue.clone(), rules);
-    let log = ObservedLog::new(log, host.clone(), &setup.config).on_disk().commands(tag);
-    let state_machine = StateMachine::new(machine.clone(), disk, queue, host.clone(), rules);
+    *slot.borrow_mut() = Some(machine.clone());
+    let queue = WriteQueue::new(host.clone(), database, layout::write)
+        .with_failure_policy(hooks.failures)
+        .with_probe(durability_probe(host));
+    let log = LogStore::new(disk.clone(), queue.clone(), hooks);
+    let log = ObservedLog::new(log, host.clone(), &setup.config).without_disk_faults().with_request_ids(request_id_of);
+    let state_machine = StateMachine::new(machine.clone(), disk, queue, host.clone(), hooks);
     let snapshot = |data: &Vec<u8>| Some(rng::hash_bytes(0, data));
-    let state_machine = ObservedMachine::new(state_machine, host.clone()).commands(tag).snapshots(snapshot);
+    let state_machine = ObservedStateMachine::new(state_machine, host.clone())
+        .with_request_ids(request_id_of)
+        .with_snapshot_hash(snapshot);
     let id = node_id(host.id());
     let raft = Raft::new(id, setup.config.clone(), Network::new(host.clone()), log, state_machine).await?;
-    // The others learn of the cluster when they receive its log.
+    // The other nodes learn the membership from the replicated log.
     if setup.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
         raft.initialize(setup.members.clone()).await?;
     }
-    let service = Service::new(host.clone(), raft.clone(), machine, setup.rules);
+    let service = Service::new(host.clone(), raft.clone(), machine, setup.hooks);
     Ok(Rc::new(Node { raft, service }))
 }
 
-impl process::Node for Node {
-    async fn answer(self: Rc<Self>, incoming: Incoming) -> Option<Vec<u8>> {
+impl supervisor::SupervisedNode for Node {
+    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
         match incoming.kind {
-            MessageKind::Request => self.service.answer(&incoming.payload).await,
+            MessageKind::Request => self.service.handle_request(&incoming.payload).await,
             MessageKind::Members => self.service.reconfigure(&incoming.payload).await,
-            _ => network::answer(&self.raft, &incoming).await,
+            _ => network::handle_rpc(&self.raft, &incoming).await,
         }
     }
 
-    /// Returns when openraft has stopped, as it does by itself when its storage fails.
+    /// Completes when openraft stops, which it does after a storage error.
     async fn failed(&self) {
         let mut metrics = self.raft.metrics();
         while metrics.borrow_and_update().running_state.is_ok() {
@@ -93,8 +100,8 @@ impl process::Node for Node {
         }
     }
 
-    async fn ended(&self) {
-        // openraft has stopped by itself; this waits for its tasks to end.
+    async fn shutdown(&self) {
+        // openraft has already stopped. Wait for its tasks to finish.
         let _ = self.raft.shutdown().await;
     }
 }

@@ -1,7 +1,7 @@
 //! openraft's time, tasks and randomness, provided by the host.
 //!
-//! As for openraft 0.9: tasks are spawned under their host, time is the host's own clock, and random numbers come from
-//! the host's stream. Channels are tokio's.
+//! As with openraft 0.9, tasks belong to their host, time comes from the host's clock, and random numbers come from the
+//! host's seeded stream. Channels are tokio's.
 
 use openraft_0_10::rt::{AsyncRuntime, Instant, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
@@ -9,7 +9,7 @@ use rand::Rng;
 use rand_core_0_10::{Infallible, TryRng};
 use schism::host::Host;
 use schism::host::task;
-use schism::systems::runtime::{self, true_span};
+use schism::systems::runtime::{self, to_true_duration};
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(crate) struct HostInstant(runtime::HostInstant);
 
 impl Instant for HostInstant {
     fn now() -> HostInstant {
-        HostInstant(runtime::HostInstant::present())
+        HostInstant(runtime::HostInstant::current())
     }
 }
 
@@ -64,7 +64,7 @@ impl SubAssign<Duration> for HostInstant {
     }
 }
 
-/// Random numbers from the stream of the host whose task is running.
+/// A random number generator backed by the current host's seeded stream.
 pub(crate) struct HostRng(Host);
 
 impl TryRng for HostRng {
@@ -102,11 +102,11 @@ impl AsyncRuntime for HostRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        task::spawn(task::current(), future)
+        task::spawn(task::current_host(), future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        tokio::time::sleep(true_span(duration))
+        tokio::time::sleep(to_true_duration(duration))
     }
 
     fn sleep_until(deadline: HostInstant) -> Self::Sleep {
@@ -114,7 +114,7 @@ impl AsyncRuntime for HostRuntime {
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        tokio::time::timeout(true_span(duration), future)
+        tokio::time::timeout(to_true_duration(duration), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: HostInstant, future: F) -> Self::Timeout<R, F> {
@@ -126,15 +126,15 @@ impl AsyncRuntime for HostRuntime {
     }
 
     fn thread_rng() -> HostRng {
-        HostRng(task::current())
+        HostRng(task::current_host())
     }
 
     fn new(_threads: usize) -> HostRuntime {
         HostRuntime
     }
 
-    /// For openraft's own tests only.
+    /// Used only by openraft's own tests.
     fn block_on<F: Future<Output = T>, T>(&mut self, _future: F) -> T {
-        unreachable!("a host's tasks run in the runtime that the host lives in")
+        unreachable!("a host's tasks run on the host's runtime")
     }
 }

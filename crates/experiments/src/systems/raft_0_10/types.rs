@@ -1,24 +1,24 @@
-//! openraft's type parameters, what it calls the parts of a node's state ([`schism::systems::storage::durable`]), and how
-//! its ids map to those of the trace.
+//! openraft's type parameters, their mapping to the persistent state ([`run_grader::systems::storage::durable`]), and
+//! conversions to trace IDs.
 
 use super::runtime::HostRuntime;
 use openraft_0_10::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf};
 use openraft_0_10::{EmptyNode, EntryPayload, StoredMembership};
-use schism::kv::{Applied, Command};
-use schism::systems::storage::durable::{self, Engine, Payload};
+use schism::kv::{ApplyResult, Command};
+use schism::systems::storage::durable::{self, EngineTypes, LogPayload};
 use schism::trace::{HostId, LogPosition};
 
 pub(crate) use schism::systems::observer::{host_id, node_id};
-pub(crate) use schism_openraft::position;
+pub(crate) use schism_openraft::log_position;
 
-/// A Raft node's id: its host id.
+/// A Raft node ID, equal to the host ID.
 pub(crate) type NodeId = u64;
 
 openraft_0_10::declare_raft_types!(
     /// The store's Raft types. The response to membership and blank entries is `None`.
     pub(crate) Types:
         D = Command,
-        R = Option<Applied>,
+        R = Option<ApplyResult>,
         NodeId = u64,
         Node = EmptyNode,
         AsyncRuntime = HostRuntime,
@@ -26,29 +26,29 @@ openraft_0_10::declare_raft_types!(
 
 /// A log entry.
 pub(crate) type Entry = EntryOf<Types>;
-/// The identity of a log entry.
+/// The ID of a log entry.
 pub(crate) type LogId = LogIdOf<Types>;
-/// Who a node has voted for, and whether a quorum has.
+/// A node's vote, and whether a quorum has granted it.
 pub(crate) type Vote = VoteOf<Types>;
-/// Members, and where the log says so.
+/// A membership and the log ID of its entry.
 pub(crate) type Members = StoredMembershipOf<Types>;
-/// What a snapshot covers.
+/// The metadata of a snapshot.
 pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
-/// A snapshot, in bytes.
+/// A serialized snapshot.
 pub(crate) type Snapshot = openraft_0_10::type_config::alias::SnapshotOf<Types, Vec<u8>>;
 
-/// What a node's disk holds beside the state machine.
-pub(crate) type Disk = durable::Disk<Types>;
+/// The persistent state other than the state machine.
+pub(crate) type Disk = durable::DurableLog<Types>;
 /// A snapshot on disk.
 pub(crate) type StoredSnapshot = durable::StoredSnapshot<Types>;
 /// The state machine.
-pub(crate) type Machine = durable::Machine<Types>;
-/// One change of a node's durable state.
-pub(crate) type Change = durable::Change<Types>;
-/// The changes that applying some entries made.
-pub(crate) type Effects = durable::Effects<Types>;
+pub(crate) type Machine = durable::AppliedState<Types>;
+/// A change to the persistent state.
+pub(crate) type Change = durable::StateChange<Types>;
+/// The changes made by applying entries.
+pub(crate) type Effects = durable::ApplyEffects<Types>;
 
-impl Engine for Types {
+impl EngineTypes for Types {
     const FORMAT: &'static str = "schism raft-0.10 storage 1";
     type Vote = Vote;
     type Position = LogId;
@@ -64,33 +64,35 @@ impl Engine for Types {
         entry.log_id
     }
 
-    fn traced(position: &LogId) -> LogPosition {
-        self::position(position)
+    fn trace_position(position: &LogId) -> LogPosition {
+        self::log_position(position)
     }
 
-    fn voted(vote: &Vote) -> (u64, HostId) {
+    fn term_and_candidate(vote: &Vote) -> (u64, HostId) {
         (vote.leader_id.term, host_id(vote.leader_id.node_id))
     }
 
-    fn payload(entry: Entry) -> Payload<Types> {
+    fn payload(entry: Entry) -> LogPayload<Types> {
         match entry.payload {
-            EntryPayload::Blank => Payload::Blank,
-            EntryPayload::Normal(command) => Payload::Command(command),
-            EntryPayload::Membership(members) => Payload::Members(StoredMembership::new(Some(entry.log_id), members)),
+            EntryPayload::Blank => LogPayload::Blank,
+            EntryPayload::Normal(command) => LogPayload::Command(command),
+            EntryPayload::Membership(members) => {
+                LogPayload::Members(StoredMembership::new(Some(entry.log_id), members))
+            }
         }
     }
 
-    fn meta(applied: Option<LogId>, members: &Members) -> SnapshotMeta {
+    fn snapshot_meta(applied: Option<LogId>, members: &Members) -> SnapshotMeta {
         SnapshotMeta { last_log_id: applied, last_membership: members.clone() }
     }
 }
 
-/// A stored snapshot as openraft has it.
-pub(crate) fn snapshot(stored: StoredSnapshot) -> Snapshot {
+/// Converts a stored snapshot to an openraft snapshot.
+pub(crate) fn to_raft_snapshot(stored: StoredSnapshot) -> Snapshot {
     Snapshot { meta: stored.meta, snapshot: stored.data }
 }
 
-/// The command that an entry carries; none for blank entries and membership changes.
+/// Returns the command in `entry`, or `None` for blank entries and membership changes.
 pub(crate) fn command(entry: &Entry) -> Option<&Command> {
     match &entry.payload {
         EntryPayload::Normal(command) => Some(command),

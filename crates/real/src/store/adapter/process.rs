@@ -11,18 +11,18 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::{mpsc, oneshot};
 
-/// The longest response in bytes.
+/// The maximum length of a response line, in bytes.
 const MAX_LINE_BYTES: u64 = 64 << 10;
 
 /// The outcome of a request, in Jepsen's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Status {
-    /// It took effect.
+pub(crate) enum CompletionStatus {
+    /// The request took effect.
     Ok,
-    /// It had no effect and will have none.
+    /// The request did not and will not take effect.
     Fail,
-    /// It may have taken effect, or may do so later.
+    /// The request may have taken effect, or may do so later.
     Info,
 }
 
@@ -31,34 +31,35 @@ pub(crate) enum Status {
 pub(crate) struct Completion {
     id: u64,
     #[serde(rename = "type")]
-    pub status: Status,
+    pub status: CompletionStatus,
     /// The remaining fields, which depend on the request.
     #[serde(flatten)]
     pub fields: Map<String, Json>,
 }
 
-/// A running adapter. It is killed when dropped.
-pub(crate) struct Process {
+/// A running adapter process, which is killed on drop.
+pub(crate) struct AdapterProcess {
     child: Child,
-    /// Lines go through a task, so that a cancelled request never leaves half a line in the pipe.
+    /// The queue of the writer task, which ensures that a cancelled request never leaves a partial line in the pipe.
     requests: mpsc::UnboundedSender<String>,
     next_id: Cell<u64>,
-    state: Rc<State>,
+    dispatcher: Rc<ResponseDispatcher>,
 }
 
 #[derive(Default)]
-struct State {
-    /// Unanswered requests. Those that timed out stay, to tell a late response from an invented one.
+struct ResponseDispatcher {
+    /// The requests without a response. Timed-out requests remain, to distinguish a late response from an unsolicited
+    /// one.
     pending: RefCell<BTreeMap<u64, oneshot::Sender<Completion>>>,
     failure: OnceCell<String>,
 }
 
-impl Process {
+impl AdapterProcess {
     /// Starts an adapter. Must be called within a `LocalSet`.
-    pub(crate) fn spawn(command: &mut Command) -> io::Result<Process> {
+    pub(crate) fn spawn(command: &mut Command) -> io::Result<AdapterProcess> {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let mut input = pipe::Sender::from_owned_fd(child.stdin.take().expect("it is piped").into())?;
-        let output = pipe::Receiver::from_owned_fd(child.stdout.take().expect("it is piped").into())?;
+        let mut input = pipe::Sender::from_owned_fd(child.stdin.take().expect("stdin is piped").into())?;
+        let output = pipe::Receiver::from_owned_fd(child.stdout.take().expect("stdout is piped").into())?;
         let (requests, mut queue) = mpsc::unbounded_channel::<String>();
         tokio::task::spawn_local(async move {
             // A broken pipe means that the adapter has exited, which the reader reports.
@@ -66,9 +67,9 @@ impl Process {
                 && input.write_all(line.as_bytes()).await.is_ok()
             {}
         });
-        let state = Rc::new(State::default());
-        tokio::task::spawn_local(state.clone().read(output));
-        Ok(Process { child, requests, next_id: Cell::new(0), state })
+        let dispatcher = Rc::new(ResponseDispatcher::default());
+        tokio::task::spawn_local(dispatcher.clone().read(output));
+        Ok(AdapterProcess { child, requests, next_id: Cell::new(0), dispatcher })
     }
 
     /// Sends a request, which must be a JSON object, and waits for its response. Returns `None` if the adapter has failed.
@@ -82,7 +83,7 @@ impl Process {
         if self.failure().is_none() {
             let id = self.next_id.replace(self.next_id.get() + 1);
             request["id"] = id.into();
-            self.state.pending.borrow_mut().insert(id, sender);
+            self.dispatcher.pending.borrow_mut().insert(id, sender);
             let _ = self.requests.send(format!("{request}\n"));
         }
         response
@@ -90,22 +91,22 @@ impl Process {
 
     /// Marks the adapter as failed: no pending or later request gets a response.
     pub(crate) fn fail(&self, problem: String) {
-        self.state.fail(problem);
+        self.dispatcher.fail(problem);
     }
 
-    /// The first reason for which the adapter failed, as a predicate ("exited").
+    /// Returns the first reason why the adapter failed, as a verb phrase such as "exited".
     pub(crate) fn failure(&self) -> Option<&str> {
-        self.state.failure.get().map(String::as_str)
+        self.dispatcher.failure.get().map(String::as_str)
     }
 }
 
-impl Drop for Process {
+impl Drop for AdapterProcess {
     fn drop(&mut self) {
         let _ = self.child.kill().and_then(|()| self.child.wait());
     }
 }
 
-impl State {
+impl ResponseDispatcher {
     fn fail(&self, problem: String) {
         let _ = self.failure.set(problem);
         self.pending.borrow_mut().clear();
@@ -125,7 +126,10 @@ impl State {
                 Err(error) => break format!("printed `{:.200}`, which is not a response ({error})", text.trim_end()),
             };
             let Some(caller) = self.pending.borrow_mut().remove(&completion.id) else {
-                break format!("answered request {}, which was not sent or was already answered", completion.id);
+                break format!(
+                    "responded to request {}, which was never sent or already had a response",
+                    completion.id
+                );
             };
             // The caller is gone if the response is late.
             let _ = caller.send(completion);
@@ -142,34 +146,34 @@ mod tests {
     use tokio::task::LocalSet;
     use tokio::time::timeout;
 
-    fn shell(script: &str) -> Process {
-        Process::spawn(Command::new("sh").args(["-c", script])).unwrap()
+    fn shell(script: &str) -> AdapterProcess {
+        AdapterProcess::spawn(Command::new("sh").args(["-c", script])).unwrap()
     }
 
     #[tokio::test]
-    async fn a_late_response_is_not_taken_for_the_next_one() {
+    async fn late_response_is_not_matched_to_the_next_request() {
         let script = r#"read a; read b; echo '{"id":0,"type":"ok"}'; echo '{"id":1,"type":"fail"}'; read c"#;
         let test = async {
             let adapter = shell(script);
             assert!(timeout(Duration::from_millis(20), adapter.call(json!({}))).await.is_err());
-            assert_eq!(adapter.call(json!({})).await.unwrap().status, Status::Fail);
+            assert_eq!(adapter.call(json!({})).await.unwrap().status, CompletionStatus::Fail);
             assert_eq!(adapter.failure(), None);
         };
         LocalSet::new().run_until(test).await;
     }
 
     #[tokio::test]
-    async fn an_adapter_that_exits_or_breaks_the_protocol_completes_nothing() {
+    async fn failed_adapter_completes_no_requests() {
         let cases = [
             ("exit", "exited"),
             ("echo hello", "printed `hello`"),
             (r#"echo '{"id":0,"type":"maybe"}'"#, "is not a response"),
-            (r#"echo '{"id":7,"type":"ok"}'"#, "answered request 7"),
+            (r#"echo '{"id":7,"type":"ok"}'"#, "responded to request 7"),
             ("head -c 70000 /dev/zero", "is not a response"),
         ];
-        for (misstep, problem) in cases {
+        for (fault, problem) in cases {
             let test = async {
-                let adapter = shell(&format!(r#"read a; {misstep}; echo '{{"id":0,"type":"ok"}}'; read b"#));
+                let adapter = shell(&format!(r#"read a; {fault}; echo '{{"id":0,"type":"ok"}}'; read b"#));
                 assert!(adapter.call(json!({})).await.is_none() && adapter.call(json!({})).await.is_none());
                 assert!(adapter.failure().unwrap().contains(problem), "{:?}", adapter.failure());
             };

@@ -1,67 +1,75 @@
-//! Two halves that are connected only through one node.
+//! The `bridge` fault: two groups that are connected only through one node.
 
 use super::prelude::*;
-use crate::fault::words::all;
+use crate::fault::format::format_targets;
 
-/// Two halves that cannot talk to each other, and one node that talks to both.
+/// A partition between two groups that can both still reach one bridge node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bridge {
-    /// One half.
+    /// The first group.
     pub left: Vec<Target>,
-    /// The node in between.
+    /// The bridge node.
     pub middle: Target,
-    /// The other half.
+    /// The second group.
     pub right: Vec<Target>,
 }
 
 impl fmt::Display for Bridge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "partition {} | {} with {} as a bridge", all(&self.left), all(&self.right), self.middle.0)
+        write!(
+            f,
+            "partition {} | {} with {} as a bridge",
+            format_targets(&self.left),
+            format_targets(&self.right),
+            self.middle.0
+        )
     }
 }
 
-impl Kind for Bridge {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Bridge {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "bridge",
-        family: Family::Cut,
+        family: FaultFamily::Partition,
         title: "bridge",
-        does: "two halves, connected only through one node",
+        summary: "two groups are connected only through one node",
         fields: &[
-            Field::new("left", Holds::Hosts, "one half"),
-            Field::new("middle", Holds::Host, "the node in between"),
-            Field::new("right", Holds::Hosts, "the other half"),
+            FieldDescriptor::new("left", FieldType::Hosts, "the first group"),
+            FieldDescriptor::new("middle", FieldType::Host, "the bridge node"),
+            FieldDescriptor::new("right", FieldType::Hosts, "the second group"),
         ],
-        drawn: Drawn::Freely,
-        least_nodes: 3,
-        leaves: Leaves::Able,
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 3,
+        impact: NodeImpact::Available,
     };
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        let left = check.hosts("left", &self.left)?;
-        let right = check.hosts("right", &self.right)?;
-        let middle = check.hosts("middle", std::slice::from_ref(&self.middle))?;
-        check.apart("right", left, right)?;
-        check.apart("middle", left.union(right), middle)
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        let left = validator.resolve_hosts("left", &self.left)?;
+        let right = validator.resolve_hosts("right", &self.right)?;
+        let middle = validator.resolve_hosts("middle", std::slice::from_ref(&self.middle))?;
+        validator.validate_disjoint("right", left, right)?;
+        validator.validate_disjoint("middle", left.union(right), middle)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Cut(scene.both_ways(scene.set(&self.left), scene.set(&self.right)))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Partition(
+            resolver.two_way_links(resolver.resolve_all(&self.left), resolver.resolve_all(&self.right)),
+        )
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        let mut nodes = draw.nodes();
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        let mut nodes = sampler.shuffled_nodes();
         let middle = nodes.swap_remove(0);
-        let (left, right) = draw.split(nodes);
+        let (left, right) = sampler.split(nodes);
         Bridge { left, middle, right }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        let (left, right) = (remaining.targets(&self.left)?, remaining.targets(&self.right)?);
-        Some(Bridge { left, middle: remaining.target(&self.middle)?, right })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        let (left, right) = (remaining.map_targets(&self.left)?, remaining.map_targets(&self.right)?);
+        Some(Bridge { left, middle: remaining.map_target(&self.middle)?, right })
     }
 
-    fn plain_cut(&self) -> Option<Vec<Vec<Target>>> {
+    fn simplified_partition(&self) -> Option<Vec<Vec<Target>>> {
         Some(vec![self.left.clone(), self.right.clone()])
     }
 }
@@ -69,7 +77,7 @@ impl Kind for Bridge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, both, cuts, mistake, target, targets};
+    use crate::fault::kinds::tests::{both_directions, partitioned_links, started, target, targets, validation_error};
     use crate::fault::kinds::{FaultKind, Partition};
 
     fn bridge(left: &[&str], middle: &str, right: &[&str]) -> Bridge {
@@ -77,25 +85,25 @@ mod tests {
     }
 
     #[test]
-    fn its_middle_is_kept() {
-        let bridge = begun(bridge(&["n1", "n2"], "n3", &["west.nodes"]), None);
-        assert_eq!(cuts(&bridge), both(&[(1, 4), (1, 5), (2, 4), (2, 5)]));
+    fn bridge_node_stays_connected() {
+        let bridge = started(bridge(&["n1", "n2"], "n3", &["west.nodes"]), None);
+        assert_eq!(partitioned_links(&bridge), both_directions(&[(1, 4), (1, 5), (2, 4), (2, 5)]));
     }
 
     #[test]
-    fn a_mistake_is_named() {
-        assert!(mistake(bridge(&["east"], "n3", &["west"])).contains("in two groups"));
-        assert!(mistake(bridge(&["n1"], "n3", &["n1"])).contains("in two groups"));
+    fn invalid_fields_are_reported() {
+        assert!(validation_error(bridge(&["east"], "n3", &["west"])).contains("in two groups"));
+        assert!(validation_error(bridge(&["n1"], "n3", &["n1"])).contains("in two groups"));
     }
 
     #[test]
-    fn without_the_one_in_between_the_two_halves_are_simply_apart() {
+    fn removing_bridge_node_yields_plain_partition() {
         let bridge: FaultKind = bridge(&["n1"], "n3", &["n4", "n5"]).into();
-        let without = |gone: &'static str| {
-            bridge.among(&Remaining(&move |target: &Target| (target.0 != gone).then(|| target.clone())))
+        let without = |removed: &'static str| {
+            bridge.restrict_to(&RemainingHosts(&move |target: &Target| (target.0 != removed).then(|| target.clone())))
         };
-        let apart = Partition { groups: vec![targets(&["n1"]), targets(&["n4", "n5"])] };
-        assert_eq!(without("n3"), Some(apart.into()));
+        let plain = Partition { groups: vec![targets(&["n1"]), targets(&["n4", "n5"])] };
+        assert_eq!(without("n3"), Some(plain.into()));
         assert_eq!(without("n1"), None);
     }
 }

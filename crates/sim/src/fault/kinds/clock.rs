@@ -1,19 +1,19 @@
-//! A clock is set wrong, or runs too fast or too slow.
+//! The `clock` fault: clock offset and drift.
 
 use super::prelude::*;
-use crate::fault::ranges::Ranges;
-use crate::fault::state::{ClockState, FASTEST_PPM, SLOWEST_PPM};
+use crate::fault::ranges::NemesisRanges;
+use crate::fault::state::{ClockState, MAX_DRIFT_PPM, MIN_DRIFT_PPM};
 
-/// A node's clock is wrong, both in the time it reads and in how long its timers wait.
+/// Clock skew on a node. The offset affects wall-clock time, and the drift also affects timers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Clock {
     /// The node or role.
     pub target: Target,
-    /// Added to the time of day that it reads, in milliseconds.
+    /// The offset added to the wall-clock time, in milliseconds.
     #[serde(default)]
     pub offset_ms: i64,
-    /// How much faster than true time it runs, in parts per million; negative: slower.
+    /// The drift relative to true time, in parts per million. Negative values run slow.
     #[serde(default)]
     pub drift_ppm: i64,
 }
@@ -24,51 +24,62 @@ impl fmt::Display for Clock {
     }
 }
 
-impl Kind for Clock {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Clock {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "clock",
-        family: Family::Clock,
+        family: FaultFamily::Clock,
         title: "clock",
-        does: "the clock is set wrong, or runs too fast or too slow, and so do its timers",
+        summary: "the clock has an offset or a drift; drift also affects timers",
         fields: &[
-            Field::TARGET,
-            Field::number("offset_ms", i64::MIN, i64::MAX, "milliseconds ahead; negative: behind").optional(),
-            Field::number("drift_ppm", SLOWEST_PPM, FASTEST_PPM, "how much too fast; negative: too slow").optional(),
+            FieldDescriptor::TARGET,
+            FieldDescriptor::number("offset_ms", i64::MIN, i64::MAX, "offset in milliseconds; negative is behind")
+                .optional(),
+            FieldDescriptor::number(
+                "drift_ppm",
+                MIN_DRIFT_PPM,
+                MAX_DRIFT_PPM,
+                "drift in parts per million; negative is slow",
+            )
+            .optional(),
         ],
-        drawn: Drawn::IfNamed,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        nemesis_policy: NemesisPolicy::IfNamed,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    const CLICKS: &'static [Click<Self>] =
-        &[Click::Node("slow its clock by a third", |target| Clock { target, offset_ms: 0, drift_ppm: -333_333 })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] =
+        &[MenuAction::Node("slow clock by a third", |target| Clock { target, offset_ms: 0, drift_ppm: -333_333 })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
         if (self.offset_ms, self.drift_ppm) == (0, 0) {
-            return wrong("offset_ms", "the clock is right", "give offset_ms or drift_ppm");
+            return field_error("offset_ms", "offset and drift are both zero", "set `offset_ms` or `drift_ppm`");
         }
-        if !(SLOWEST_PPM..=FASTEST_PPM).contains(&self.drift_ppm) {
-            return wrong("drift_ppm", "no clock runs like that", "allowed: -900000 (ten times slower) to 9000000");
+        if !(MIN_DRIFT_PPM..=MAX_DRIFT_PPM).contains(&self.drift_ppm) {
+            return field_error(
+                "drift_ppm",
+                "the drift is out of range",
+                "allowed: -900000 (ten times slower) to 9000000",
+            );
         }
-        check.node_or_role(&self.target)
+        validator.validate_node_or_role(&self.target)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         let offset_ns = self.offset_ms.saturating_mul(1_000_000);
-        Effect::Clock(scene.one(&self.target), ClockState { offset_ns, drift_ppm: self.drift_ppm })
+        FaultEffect::Clock(resolver.resolve(&self.target), ClockState { offset_ns, drift_ppm: self.drift_ppm })
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        let Ranges { drift_ppm: most_drift, offset_ms: most_offset, .. } = *draw.ranges;
-        let drift_ppm = draw.either_way(most_drift);
-        let target = draw.victim();
-        let offset_ms = match draw.either_way(most_offset) {
-            // A clock that is right is no fault.
-            0 if drift_ppm == 0 => most_offset as i64,
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        let NemesisRanges { drift_ppm: max_drift, offset_ms: max_offset, .. } = *sampler.ranges;
+        let drift_ppm = sampler.symmetric(max_drift);
+        let target = sampler.node_or_role();
+        let offset_ms = match sampler.symmetric(max_offset) {
+            // Offset and drift must not both be zero.
+            0 if drift_ppm == 0 => max_offset as i64,
             offset_ms => offset_ms,
         };
         // Both can be zero only where the ranges allow no offset.
-        let drift_ppm = if (offset_ms, drift_ppm) == (0, 0) { most_drift as i64 } else { drift_ppm };
+        let drift_ppm = if (offset_ms, drift_ppm) == (0, 0) { max_drift as i64 } else { drift_ppm };
         Clock { target, offset_ms, drift_ppm }
     }
 
@@ -78,9 +89,9 @@ impl Kind for Clock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::fold::Active;
-    use crate::fault::kinds::tests::{begun, mistake, target};
-    use crate::fault::model::{Chaos, Fault, Schedule};
+    use crate::fault::active_faults::ActiveFaults;
+    use crate::fault::kinds::tests::{started, target, validation_error};
+    use crate::fault::model::{Fault, MessageChaos, Schedule};
     use crate::fault::topology::tests::two_sites;
     use schism_trace::HostId;
 
@@ -89,25 +100,25 @@ mod tests {
     }
 
     #[test]
-    fn it_is_this_clock_and_no_other() {
-        let active = begun(clock(-3, 40), None);
+    fn affects_only_target_clock() {
+        let active = started(clock(-3, 40), None);
         assert_eq!(active.clock(HostId(2)), ClockState { offset_ns: -3_000_000, drift_ppm: 40 });
         assert_eq!(active.clock(HostId(1)), ClockState::default());
     }
 
-    /// Two drifts that together would turn a clock back.
+    /// The sum of the two drifts would make the clock run backwards.
     #[test]
-    fn no_sum_of_drifts_turns_a_clock_back() {
+    fn combined_drift_is_clamped() {
         let fault = || Fault { at_ms: 0, for_ms: None, kind: clock(0, -600_000).into(), when: None };
         let schedule = Schedule { faults: vec![fault(), fault()] };
-        let mut active = Active::new(&two_sites(), &schedule, Chaos::NONE, 1000).unwrap();
-        (0..2).for_each(|fault| active.begin(fault, None));
-        assert_eq!(active.clock(HostId(2)).drift_ppm, SLOWEST_PPM);
+        let mut active = ActiveFaults::new(&two_sites(), &schedule, MessageChaos::NONE, 1000).unwrap();
+        (0..2).for_each(|fault| active.start(fault, None));
+        assert_eq!(active.clock(HostId(2)).drift_ppm, MIN_DRIFT_PPM);
     }
 
     #[test]
-    fn a_mistake_is_named() {
-        assert!(mistake(clock(0, 0)).contains("the clock is right"));
-        assert!(mistake(clock(0, -900_001)).contains("no clock runs like that"));
+    fn invalid_fields_are_reported() {
+        assert!(validation_error(clock(0, 0)).contains("offset and drift are both zero"));
+        assert!(validation_error(clock(0, -900_001)).contains("drift is out of range"));
     }
 }

@@ -1,9 +1,9 @@
-//! A disk returns corrupt reads.
+//! The `corrupt_reads` fault: bit flips in disk reads.
 
 use super::prelude::*;
 use crate::fault::state::DiskState;
 
-/// A node's disk returns reads with a flipped bit.
+/// A disk fault that flips one bit in some reads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CorruptReads {
@@ -19,31 +19,34 @@ impl fmt::Display for CorruptReads {
     }
 }
 
-impl Kind for CorruptReads {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for CorruptReads {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "corrupt_reads",
-        family: Family::Disk,
+        family: FaultFamily::Disk,
         title: "bad disk",
-        does: "reads come back with a flipped bit",
-        fields: &[Field::TARGET, Field::number("ppm", 1, 1_000_000, "probability that a read is hit")],
-        drawn: Drawn::Never("no system survives it on a majority of the disks"),
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        summary: "reads return data with a flipped bit",
+        fields: &[
+            FieldDescriptor::TARGET,
+            FieldDescriptor::number("ppm", 1, 1_000_000, "probability that a read is corrupted"),
+        ],
+        nemesis_policy: NemesisPolicy::Never("no system tolerates this fault on a majority of disks"),
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
         if !(1..=1_000_000).contains(&self.ppm) {
-            return wrong("ppm", "it is no probability", "allowed: 1 to 1000000 parts per million");
+            return field_error("ppm", "the probability is out of range", "allowed: 1 to 1000000 parts per million");
         }
-        check.node_or_role(&self.target)
+        validator.validate_node_or_role(&self.target)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Disk(scene.one(&self.target), DiskState { corrupt_ppm: self.ppm, ..DiskState::default() })
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Disk(resolver.resolve(&self.target), DiskState { corrupt_ppm: self.ppm, ..DiskState::default() })
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        CorruptReads { target: draw.victim(), ppm: draw.between(1000, 100_000) as u32 }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        CorruptReads { target: sampler.node_or_role(), ppm: sampler.between(1000, 100_000) as u32 }
     }
 
     single_target!();
@@ -52,20 +55,22 @@ impl Kind for CorruptReads {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{acts_on_the_disk_of_n2, mistake, target};
+    use crate::fault::kinds::tests::{assert_affects_only_disk_of_n2, target, validation_error};
 
     #[test]
-    fn it_is_this_disk_and_no_other() {
-        acts_on_the_disk_of_n2(
+    fn affects_only_target_disk() {
+        assert_affects_only_disk_of_n2(
             CorruptReads { target: target("n2"), ppm: 70 },
             DiskState { corrupt_ppm: 70, ..DiskState::default() },
         );
     }
 
     #[test]
-    fn a_mistake_is_named() {
+    fn invalid_fields_are_reported() {
         for ppm in [0, 1_000_001] {
-            assert!(mistake(CorruptReads { target: target("n2"), ppm }).contains("it is no probability"));
+            assert!(
+                validation_error(CorruptReads { target: target("n2"), ppm }).contains("probability is out of range")
+            );
         }
     }
 }

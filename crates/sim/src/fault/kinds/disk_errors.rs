@@ -1,17 +1,19 @@
-//! A disk fails, or one operation of it.
+//! The `disk_errors` fault: I/O errors on all disk operations or on a single one.
 
 use super::prelude::*;
-use crate::fault::check::operation;
+use crate::fault::field_validation::validate_operation_number;
 use crate::fault::state::DiskState;
 
-/// Each operation of a node's disk fails with an I/O error and changes nothing; or a single one does.
+/// A disk fault that fails every operation, or a single one, with an I/O error. Failed operations change nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskErrors {
     /// The node or role.
     pub target: Target,
-    /// Only the n-th write or sync after the fault's beginning fails, n from 1, instead of every operation. Programs seldom expect a
-    /// disk that works again (Rebello et al.: Can Applications Recover from fsync Failures?, USENIX ATC 2020).
+    /// If set, only the n-th write or sync after the start of the fault fails, counting from 1.
+    ///
+    /// Applications rarely handle transient failures correctly (Rebello et al., "Can Applications Recover from fsync
+    /// Failures?", USENIX ATC 2020).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_operation: Option<u64>,
 }
@@ -23,40 +25,40 @@ impl fmt::Display for DiskErrors {
     }
 }
 
-impl Kind for DiskErrors {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for DiskErrors {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "disk_errors",
-        family: Family::Disk,
+        family: FaultFamily::Disk,
         title: "bad disk",
-        does: "each operation of the disk fails, or only the n-th write or sync",
+        summary: "every disk operation fails, or only the n-th write or sync",
         fields: &[
-            Field::TARGET,
-            Field::positive("at_operation", "which write or sync of the disk fails; without it, each operation")
+            FieldDescriptor::TARGET,
+            FieldDescriptor::positive("at_operation", "the number of the write or sync that fails (default: all)")
                 .optional(),
         ],
-        drawn: Drawn::IfNamed,
-        least_nodes: 3,
-        leaves: Leaves::Unable,
+        nemesis_policy: NemesisPolicy::IfNamed,
+        min_nodes: 3,
+        impact: NodeImpact::Unavailable,
     };
 
-    const CLICKS: &'static [Click<Self>] =
-        &[Click::Node("let its disk fail", |target| DiskErrors { target, at_operation: None })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] =
+        &[MenuAction::Node("fail disk", |target| DiskErrors { target, at_operation: None })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        operation(self.at_operation)?;
-        check.node_or_role(&self.target)
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validate_operation_number(self.at_operation)?;
+        validator.validate_node_or_role(&self.target)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        let set = scene.one(&self.target);
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        let set = resolver.resolve(&self.target);
         match self.at_operation {
-            Some(n) => Effect::DiskError(set, n),
-            None => Effect::Disk(set, DiskState { fails: true, ..DiskState::default() }),
+            Some(n) => FaultEffect::DiskError(set, n),
+            None => FaultEffect::Disk(set, DiskState { fails: true, ..DiskState::default() }),
         }
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        DiskErrors { target: draw.victim(), at_operation: None }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        DiskErrors { target: sampler.node_or_role(), at_operation: None }
     }
 
     single_target!();
@@ -65,7 +67,7 @@ impl Kind for DiskErrors {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{acts_on_the_disk_of_n2, begun, mistake, target};
+    use crate::fault::kinds::tests::{assert_affects_only_disk_of_n2, started, target, validation_error};
     use schism_trace::HostId;
 
     fn errors(at_operation: Option<u64>) -> DiskErrors {
@@ -73,16 +75,16 @@ mod tests {
     }
 
     #[test]
-    fn it_is_this_disk_and_no_other() {
-        acts_on_the_disk_of_n2(errors(None), DiskState { fails: true, ..DiskState::default() });
-        acts_on_the_disk_of_n2(errors(Some(7)), DiskState { fails_singly: true, ..DiskState::default() });
-        let active = begun(errors(Some(7)), None);
+    fn affects_only_target_disk() {
+        assert_affects_only_disk_of_n2(errors(None), DiskState { fails: true, ..DiskState::default() });
+        assert_affects_only_disk_of_n2(errors(Some(7)), DiskState { has_single_errors: true, ..DiskState::default() });
+        let active = started(errors(Some(7)), None);
         let errors_of = |host| active.disk_errors(HostId(host)).collect::<Vec<_>>();
         assert_eq!([1, 2].map(errors_of), [vec![], vec![(0, 7)]]);
     }
 
     #[test]
     fn operations_count_from_one() {
-        assert!(mistake(errors(Some(0))).contains("`at_operation`"));
+        assert!(validation_error(errors(Some(0))).contains("`at_operation`"));
     }
 }

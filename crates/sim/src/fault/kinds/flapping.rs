@@ -1,95 +1,95 @@
-//! A partition that comes and goes.
+//! The `flapping` fault: an intermittent partition.
 
 use super::prelude::*;
-use crate::fault::check::positive;
-use crate::fault::kind::Flaps;
-use crate::fault::words::apart;
+use crate::fault::definition::FlapIntervals;
+use crate::fault::field_validation::validate_positive;
+use crate::fault::format::format_groups;
 
-/// A partition that comes and goes: cut for `down_ms`, then whole for `up_ms`, from its beginning to its end.
+/// An intermittent partition whose links are alternately down for `down_ms` and up for `up_ms`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Flapping {
     /// Disjoint groups of hosts.
     pub groups: Vec<Vec<Target>>,
-    /// Milliseconds cut.
+    /// The duration of each down interval, in milliseconds.
     pub down_ms: u64,
-    /// Milliseconds whole.
+    /// The duration of each up interval, in milliseconds.
     pub up_ms: u64,
 }
 
 impl fmt::Display for Flapping {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Flapping { groups, down_ms, up_ms } = self;
-        write!(f, "flapping partition {}, {down_ms} ms cut and {up_ms} ms whole", apart(groups))
+        write!(f, "flapping partition {}, {down_ms} ms down and {up_ms} ms up", format_groups(groups))
     }
 }
 
-impl Kind for Flapping {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Flapping {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "flapping",
-        family: Family::Cut,
+        family: FaultFamily::Partition,
         title: "flapping",
-        does: "a partition that comes and goes",
+        summary: "an intermittent partition",
         fields: &[
-            Field::new("groups", Holds::Groups, "disjoint groups of hosts"),
-            Field::positive("down_ms", "milliseconds cut"),
-            Field::positive("up_ms", "milliseconds whole"),
+            FieldDescriptor::new("groups", FieldType::Groups, "disjoint groups of hosts"),
+            FieldDescriptor::positive("down_ms", "duration of each down interval, in milliseconds"),
+            FieldDescriptor::positive("up_ms", "duration of each up interval, in milliseconds"),
         ],
-        drawn: Drawn::Freely,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.groups(&self.groups)?;
-        positive("down_ms", self.down_ms)?;
-        positive("up_ms", self.up_ms)
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validator.validate_groups(&self.groups)?;
+        validate_positive("down_ms", self.down_ms)?;
+        validate_positive("up_ms", self.up_ms)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Cut(scene.between_groups(&self.groups))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Partition(resolver.links_between_groups(&self.groups))
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        let range = draw.ranges.flap_ms;
-        Flapping { groups: draw.groups(), down_ms: draw.within(range), up_ms: draw.within(range) }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        let range = sampler.ranges.flap_ms;
+        Flapping { groups: sampler.groups(), down_ms: sampler.within(range), up_ms: sampler.within(range) }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Flapping { groups: remaining.groups(&self.groups)?, ..*self })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        Some(Flapping { groups: remaining.map_groups(&self.groups)?, ..*self })
     }
 
-    fn plain_cut(&self) -> Option<Vec<Vec<Target>>> {
+    fn simplified_partition(&self) -> Option<Vec<Vec<Target>>> {
         Some(self.groups.clone())
     }
 
-    fn flaps(&self) -> Option<Flaps> {
-        Some(Flaps { down_ms: self.down_ms, up_ms: self.up_ms })
+    fn flap_intervals(&self) -> Option<FlapIntervals> {
+        Some(FlapIntervals { down_ms: self.down_ms, up_ms: self.up_ms })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, both, cuts, mistake, targets};
+    use crate::fault::kinds::tests::{both_directions, partitioned_links, started, targets, validation_error};
 
     fn flapping(down_ms: u64, up_ms: u64) -> Flapping {
         Flapping { groups: vec![targets(&["n1"]), targets(&["n2"])], down_ms, up_ms }
     }
 
     #[test]
-    fn it_is_cut_until_it_flaps_and_then_again() {
-        let mut active = begun(flapping(5, 5), None);
-        assert_eq!(cuts(&active), both(&[(1, 2)]));
+    fn links_start_down_and_alternate() {
+        let mut active = started(flapping(5, 5), None);
+        assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
         active.flap(0, false);
-        assert_eq!(cuts(&active), []);
+        assert_eq!(partitioned_links(&active), []);
         active.flap(0, true);
-        assert_eq!(cuts(&active), both(&[(1, 2)]));
+        assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
     }
 
     #[test]
-    fn a_mistake_is_named() {
-        assert!(mistake(flapping(0, 1)).contains("`down_ms`"));
-        assert!(mistake(flapping(1, 86_400_001)).contains("`up_ms`"));
+    fn invalid_fields_are_reported() {
+        assert!(validation_error(flapping(0, 1)).contains("`down_ms`"));
+        assert!(validation_error(flapping(1, 86_400_001)).contains("`up_ms`"));
     }
 }

@@ -1,9 +1,9 @@
-//! A disk is full.
+//! The `full_disk` fault: a disk without free space.
 
 use super::prelude::*;
 use crate::fault::state::DiskState;
 
-/// A node's disk is full: writes that need more space fail, and what it holds can be read.
+/// A full disk. Writes that need more space fail, but existing data remains readable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FullDisk {
@@ -17,26 +17,26 @@ impl fmt::Display for FullDisk {
     }
 }
 
-impl Kind for FullDisk {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for FullDisk {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "full_disk",
-        family: Family::Disk,
+        family: FaultFamily::Disk,
         title: "full disk",
-        does: "the disk is full: writes that need more space fail",
-        fields: &[Field::TARGET],
-        drawn: Drawn::IfNamed,
-        least_nodes: 3,
-        leaves: Leaves::Unable,
+        summary: "the disk is full: writes that need more space fail",
+        fields: &[FieldDescriptor::TARGET],
+        nemesis_policy: NemesisPolicy::IfNamed,
+        min_nodes: 3,
+        impact: NodeImpact::Unavailable,
     };
 
-    const CLICKS: &'static [Click<Self>] = &[Click::Node("fill its disk", |target| FullDisk { target })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Node("fill disk", |target| FullDisk { target })];
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Disk(scene.one(&self.target), DiskState { full: true, ..DiskState::default() })
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Disk(resolver.resolve(&self.target), DiskState { full: true, ..DiskState::default() })
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        FullDisk { target: draw.victim() }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        FullDisk { target: sampler.node_or_role() }
     }
 
     single_target!();
@@ -45,10 +45,13 @@ impl Kind for FullDisk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{acts_on_the_disk_of_n2, target};
+    use crate::fault::kinds::tests::{assert_affects_only_disk_of_n2, target};
 
     #[test]
-    fn it_is_this_disk_and_no_other() {
-        acts_on_the_disk_of_n2(FullDisk { target: target("n2") }, DiskState { full: true, ..DiskState::default() });
+    fn affects_only_target_disk() {
+        assert_affects_only_disk_of_n2(
+            FullDisk { target: target("n2") },
+            DiskState { full: true, ..DiskState::default() },
+        );
     }
 }

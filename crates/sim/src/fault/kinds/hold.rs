@@ -1,9 +1,9 @@
-//! Messages are held back, and all released at the end.
+//! The `hold` fault: messages are buffered until the fault ends.
 
 use super::prelude::*;
-use crate::fault::words::all;
+use crate::fault::format::format_targets;
 
-/// Messages between `a` and `b`, both ways, are held back and all released when the fault ends.
+/// A fault that holds all messages between `a` and `b`, in both directions, and releases them when it ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hold {
@@ -15,55 +15,59 @@ pub struct Hold {
 
 impl fmt::Display for Hold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "hold between {} and {}", all(&self.a), all(&self.b))
+        write!(f, "hold between {} and {}", format_targets(&self.a), format_targets(&self.b))
     }
 }
 
-impl Kind for Hold {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Hold {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "hold",
-        family: Family::Delay,
+        family: FaultFamily::Delay,
         title: "hold",
-        does: "messages are held back, and all released at the end",
-        fields: &[Field::new("a", Holds::Hosts, "one end"), Field::new("b", Holds::Hosts, "the other end")],
-        drawn: Drawn::Freely,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        summary: "messages are held until the fault ends",
+        fields: &[
+            FieldDescriptor::new("a", FieldType::Hosts, "one end"),
+            FieldDescriptor::new("b", FieldType::Hosts, "the other end"),
+        ],
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    const CLICKS: &'static [Click<Self>] = &[Click::Link("hold its messages", |a, b| Hold { a: vec![a], b: vec![b] })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] =
+        &[MenuAction::Link("hold messages", |a, b| Hold { a: vec![a], b: vec![b] })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.hosts("a", &self.a)?;
-        check.hosts("b", &self.b).map(|_| ())
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validator.resolve_hosts("a", &self.a)?;
+        validator.resolve_hosts("b", &self.b).map(|_| ())
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Hold(scene.both_ways(scene.set(&self.a), scene.set(&self.b)))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Hold(resolver.two_way_links(resolver.resolve_all(&self.a), resolver.resolve_all(&self.b)))
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        let (a, b) = draw.ends();
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        let (a, b) = sampler.link_endpoints();
         Hold { a, b }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Hold { a: remaining.targets(&self.a)?, b: remaining.targets(&self.b)? })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        Some(Hold { a: remaining.map_targets(&self.a)?, b: remaining.map_targets(&self.b)? })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::fold::Passage;
-    use crate::fault::kinds::tests::{begun, targets};
+    use crate::fault::active_faults::LinkStatus;
+    use crate::fault::kinds::tests::{started, targets};
     use schism_trace::HostId;
 
     #[test]
-    fn both_ways_are_held_and_no_other() {
-        let active = begun(Hold { a: targets(&["n1"]), b: targets(&["n2"]) }, None);
-        let passage = |from, to| active.link(HostId(from), HostId(to)).passage();
-        assert_eq!([passage(1, 2), passage(2, 1)], [Passage::Held; 2]);
-        assert_eq!(passage(1, 3), Passage::Open { extra_ns: 0 });
+    fn holds_both_directions_and_no_other_link() {
+        let active = started(Hold { a: targets(&["n1"]), b: targets(&["n2"]) }, None);
+        let status = |from, to| active.link(HostId(from), HostId(to)).status();
+        assert_eq!([status(1, 2), status(2, 1)], [LinkStatus::Held; 2]);
+        assert_eq!(status(1, 3), LinkStatus::Open { extra_ns: 0 });
     }
 }

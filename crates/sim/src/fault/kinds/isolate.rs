@@ -1,15 +1,15 @@
-//! One host is cut off from all others.
+//! The `isolate` fault: one host is partitioned from all others.
 
 use super::prelude::*;
 use schism_trace::HostSet;
 
-/// One host, or the holder of a role, is cut off from every other node; with `from_clients`, from clients too.
+/// A partition of one host, or the holder of a role, from all other nodes and optionally from clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Isolate {
     /// The host or role.
     pub target: Target,
-    /// Whether client hosts are cut off as well.
+    /// Whether the target is also partitioned from client hosts.
     #[serde(default)]
     pub from_clients: bool,
 }
@@ -21,45 +21,50 @@ impl fmt::Display for Isolate {
 }
 
 impl Isolate {
-    /// An isolation of the leader, as the nemesis draws it.
-    pub fn of_leader(draw: &mut Draw) -> Isolate {
-        Isolate { target: Draw::leader(), from_clients: draw.one_in(4) }
+    /// Samples an isolation of the leader.
+    pub fn sample_for_leader(sampler: &mut FaultSampler) -> Isolate {
+        Isolate { target: FaultSampler::leader(), from_clients: sampler.one_in(4) }
     }
 }
 
-impl Kind for Isolate {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Isolate {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "isolate",
-        family: Family::Cut,
+        family: FaultFamily::Partition,
         title: "isolation",
-        does: "one host is cut off from all nodes; from clients too, if requested",
+        summary: "one host is partitioned from all nodes, and optionally from clients",
         fields: &[
-            Field::new("target", Holds::HostOrRole, "the host or role"),
-            Field::new("from_clients", Holds::Flag, "whether client hosts are cut off as well").optional(),
+            FieldDescriptor::new("target", FieldType::HostOrRole, "the host or role"),
+            FieldDescriptor::new(
+                "from_clients",
+                FieldType::Flag,
+                "whether the target is also partitioned from clients",
+            )
+            .optional(),
         ],
-        drawn: Drawn::Freely,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    const CLICKS: &'static [Click<Self>] = &[
-        Click::Node("cut it from the other nodes", |target| Isolate { target, from_clients: false }),
-        Click::Node("cut it from everybody", |target| Isolate { target, from_clients: true }),
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[
+        MenuAction::Node("isolate from other nodes", |target| Isolate { target, from_clients: false }),
+        MenuAction::Node("isolate from all hosts", |target| Isolate { target, from_clients: true }),
     ];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.hosts_or_role("target", std::slice::from_ref(&self.target)).map(|_| ())
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validator.resolve_hosts_or_role("target", std::slice::from_ref(&self.target)).map(|_| ())
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        let inside = scene.one(&self.target);
-        let clients = if self.from_clients { scene.topology.all_clients() } else { HostSet::EMPTY };
-        let outside = scene.topology.all_nodes().union(clients).minus(inside);
-        Effect::Cut(scene.both_ways(inside, outside))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        let inside = resolver.resolve(&self.target);
+        let clients = if self.from_clients { resolver.topology.all_clients() } else { HostSet::EMPTY };
+        let outside = resolver.topology.all_nodes().union(clients).difference(inside);
+        FaultEffect::Partition(resolver.two_way_links(inside, outside))
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        Isolate { target: draw.victim(), from_clients: draw.one_in(4) }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        Isolate { target: sampler.node_or_role(), from_clients: sampler.one_in(4) }
     }
 
     single_target!();
@@ -68,15 +73,18 @@ impl Kind for Isolate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, both, cuts, target};
+    use crate::fault::kinds::tests::{both_directions, partitioned_links, started, target};
 
     #[test]
-    fn clients_are_spared_unless_told() {
+    fn clients_stay_connected_by_default() {
         let isolate = |from_clients| Isolate { target: target("@leader"), from_clients };
-        assert_eq!(cuts(&begun(isolate(false), Some(5))), both(&[(1, 5), (2, 5), (3, 5), (4, 5)]));
-        let all = both(&[(1, 5), (2, 5), (3, 5), (4, 5), (5, 6), (5, 7)]);
-        assert_eq!(cuts(&begun(isolate(true), Some(5))), all);
-        let site = cuts(&begun(Isolate { target: target("west"), from_clients: false }, None));
+        assert_eq!(
+            partitioned_links(&started(isolate(false), Some(5))),
+            both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5)])
+        );
+        let all = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5), (5, 6), (5, 7)]);
+        assert_eq!(partitioned_links(&started(isolate(true), Some(5))), all);
+        let site = partitioned_links(&started(Isolate { target: target("west"), from_clients: false }, None));
         assert!(site.contains(&(4, 1)) && site.contains(&(7, 1)) && !site.contains(&(4, 5)) && !site.contains(&(6, 4)));
     }
 }

@@ -1,10 +1,10 @@
-//! Messages take longer.
+//! The `latency` fault: extra delay on links.
 
 use super::prelude::*;
-use crate::fault::check::positive;
-use crate::fault::words::all;
+use crate::fault::field_validation::validate_positive;
+use crate::fault::format::format_targets;
 
-/// Messages between `a` and `b`, both ways, take longer.
+/// Extra latency between `a` and `b`, in both directions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Latency {
@@ -18,55 +18,61 @@ pub struct Latency {
 
 impl fmt::Display for Latency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ms more latency between {} and {}", self.extra_ms, all(&self.a), all(&self.b))
+        write!(
+            f,
+            "{} ms more latency between {} and {}",
+            self.extra_ms,
+            format_targets(&self.a),
+            format_targets(&self.b)
+        )
     }
 }
 
-impl Kind for Latency {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Latency {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "latency",
-        family: Family::Delay,
+        family: FaultFamily::Delay,
         title: "latency",
-        does: "messages take longer, both ways",
+        summary: "messages are delayed in both directions",
         fields: &[
-            Field::new("a", Holds::Hosts, "one end"),
-            Field::new("b", Holds::Hosts, "the other end"),
-            Field::positive("extra_ms", "extra one-way delay of each message, in milliseconds"),
+            FieldDescriptor::new("a", FieldType::Hosts, "one end"),
+            FieldDescriptor::new("b", FieldType::Hosts, "the other end"),
+            FieldDescriptor::positive("extra_ms", "extra one-way delay of each message, in milliseconds"),
         ],
-        drawn: Drawn::Freely,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    const CLICKS: &'static [Click<Self>] =
-        &[Click::Link("slow it by 100 ms", |a, b| Latency { a: vec![a], b: vec![b], extra_ms: 100 })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] =
+        &[MenuAction::Link("add 100 ms latency", |a, b| Latency { a: vec![a], b: vec![b], extra_ms: 100 })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.hosts("a", &self.a)?;
-        check.hosts("b", &self.b)?;
-        positive("extra_ms", self.extra_ms)
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validator.resolve_hosts("a", &self.a)?;
+        validator.resolve_hosts("b", &self.b)?;
+        validate_positive("extra_ms", self.extra_ms)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        let links = scene.both_ways(scene.set(&self.a), scene.set(&self.b));
-        Effect::Delay(links, self.extra_ms.saturating_mul(1_000_000))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        let links = resolver.two_way_links(resolver.resolve_all(&self.a), resolver.resolve_all(&self.b));
+        FaultEffect::Delay(links, self.extra_ms.saturating_mul(1_000_000))
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        let (a, b) = draw.ends();
-        Latency { a, b, extra_ms: draw.within(draw.ranges.latency_ms) }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        let (a, b) = sampler.link_endpoints();
+        Latency { a, b, extra_ms: sampler.within(sampler.ranges.latency_ms) }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Latency { a: remaining.targets(&self.a)?, b: remaining.targets(&self.b)?, ..*self })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        Some(Latency { a: remaining.map_targets(&self.a)?, b: remaining.map_targets(&self.b)?, ..*self })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::fold::Passage;
-    use crate::fault::kinds::tests::{begun, mistake, targets};
+    use crate::fault::active_faults::LinkStatus;
+    use crate::fault::kinds::tests::{started, targets, validation_error};
     use schism_trace::HostId;
 
     fn latency(extra_ms: u64) -> Latency {
@@ -74,15 +80,15 @@ mod tests {
     }
 
     #[test]
-    fn both_ways_are_slower_and_no_other() {
-        let active = begun(latency(7), None);
-        let passage = |from, to| active.link(HostId(from), HostId(to)).passage();
-        let slow = Passage::Open { extra_ns: 7_000_000 };
-        assert_eq!([passage(1, 4), passage(5, 1), passage(4, 5)], [slow, slow, Passage::Open { extra_ns: 0 }]);
+    fn delays_both_directions_and_no_other_link() {
+        let active = started(latency(7), None);
+        let status = |from, to| active.link(HostId(from), HostId(to)).status();
+        let slow = LinkStatus::Open { extra_ns: 7_000_000 };
+        assert_eq!([status(1, 4), status(5, 1), status(4, 5)], [slow, slow, LinkStatus::Open { extra_ns: 0 }]);
     }
 
     #[test]
-    fn a_mistake_is_named() {
-        assert!(mistake(latency(0)).contains("`extra_ms`"));
+    fn invalid_fields_are_reported() {
+        assert!(validation_error(latency(0)).contains("`extra_ms`"));
     }
 }

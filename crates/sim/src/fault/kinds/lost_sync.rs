@@ -1,10 +1,10 @@
-//! A disk acknowledges syncs that it has not done.
+//! The `lost_sync` fault: a disk acknowledges syncs without persisting data.
 
 use super::prelude::*;
 use crate::fault::state::DiskState;
 
-/// A node's disk reports syncs as done without doing them. What is written meanwhile survives a kill, but not a power
-/// loss.
+/// A disk fault in which syncs report success without persisting data. The affected writes survive a crash but not a
+/// power loss.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LostSync {
@@ -18,24 +18,24 @@ impl fmt::Display for LostSync {
     }
 }
 
-impl Kind for LostSync {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for LostSync {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "lost_sync",
-        family: Family::Disk,
+        family: FaultFamily::Disk,
         title: "no sync",
-        does: "the disk reports syncs as done without doing them",
-        fields: &[Field::TARGET],
-        drawn: Drawn::Never("no system survives it on a majority of the disks"),
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        summary: "syncs report success without persisting data",
+        fields: &[FieldDescriptor::TARGET],
+        nemesis_policy: NemesisPolicy::Never("no system tolerates this fault on a majority of disks"),
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Disk(scene.one(&self.target), DiskState { loses_syncs: true, ..DiskState::default() })
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Disk(resolver.resolve(&self.target), DiskState { loses_syncs: true, ..DiskState::default() })
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        LostSync { target: draw.victim() }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        LostSync { target: sampler.node_or_role() }
     }
 
     single_target!();
@@ -44,11 +44,11 @@ impl Kind for LostSync {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{acts_on_the_disk_of_n2, target};
+    use crate::fault::kinds::tests::{assert_affects_only_disk_of_n2, target};
 
     #[test]
-    fn it_is_this_disk_and_no_other() {
-        acts_on_the_disk_of_n2(
+    fn affects_only_target_disk() {
+        assert_affects_only_disk_of_n2(
             LostSync { target: target("n2") },
             DiskState { loses_syncs: true, ..DiskState::default() },
         );

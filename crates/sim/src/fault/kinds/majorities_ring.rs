@@ -1,14 +1,16 @@
-//! Each node sees a majority, and no two nodes see the same one.
+//! The `majorities_ring` fault: each node sees a different majority.
 
 use super::prelude::*;
-use crate::fault::words::all;
+use crate::fault::format::format_targets;
 use schism_trace::HostSet;
 
-/// With fewer nodes there is no such ring.
-const LEAST_NODES: usize = 3;
+/// The smallest cluster that can form a ring.
+const MIN_NODES: usize = 3;
 
-/// Every node sees a majority, and no two see the same one (Jepsen's "majorities ring"). Each node talks only to its
-/// nearest neighbours in this order, as many as make a majority. Clients are not affected.
+/// Jepsen's "majorities ring": a partition in which every node sees a different majority.
+///
+/// Each node is connected only to as many of its nearest neighbours in the ring as it needs for a majority. Clients are
+/// not affected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MajoritiesRing {
@@ -18,89 +20,92 @@ pub struct MajoritiesRing {
 
 impl fmt::Display for MajoritiesRing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ring of majorities {}", all(&self.order))
+        write!(f, "ring of majorities {}", format_targets(&self.order))
     }
 }
 
-impl Kind for MajoritiesRing {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for MajoritiesRing {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "majorities_ring",
-        family: Family::Cut,
+        family: FaultFamily::Partition,
         title: "ring",
-        does: "each node sees a majority, and no two see the same",
-        fields: &[Field::new("order", Holds::Nodes, "all nodes, each once, in their order around the ring")],
-        drawn: Drawn::Freely,
-        least_nodes: LEAST_NODES,
-        leaves: Leaves::Able,
+        summary: "each node sees a different majority",
+        fields: &[FieldDescriptor::new("order", FieldType::Nodes, "all nodes in ring order, each listed once")],
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: MIN_NODES,
+        impact: NodeImpact::Available,
     };
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        let topology = check.topology;
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        let topology = validator.topology;
         let help = format!("allowed: each of {} exactly once", topology.names[1..=topology.nodes].join(", "));
         let mut seen = HostSet::EMPTY;
         for target in &self.order {
-            let set = check.hosts("order", std::slice::from_ref(target))?;
-            if set.len() != 1 || !set.minus(topology.all_nodes()).is_empty() {
-                return wrong("order", format!("`{}` is not one node", target.0), help);
+            let set = validator.resolve_hosts("order", std::slice::from_ref(target))?;
+            if set.len() != 1 || !set.difference(topology.all_nodes()).is_empty() {
+                return field_error("order", format!("`{}` is not a single node", target.0), help);
             }
             if !seen.intersection(set).is_empty() {
-                return wrong("order", format!("`{}` is in it twice", target.0), help);
+                return field_error("order", format!("`{}` is listed twice", target.0), help);
             }
             seen = seen.union(set);
         }
-        if topology.nodes < LEAST_NODES {
-            return wrong("order", "a ring of majorities needs three nodes", "use `partition` instead");
+        if topology.nodes < MIN_NODES {
+            return field_error("order", "a majorities ring needs at least three nodes", "use `partition` instead");
         }
-        match topology.all_nodes().minus(seen).iter().next() {
-            Some(missing) => wrong("order", format!("`{}` is missing", topology.name(missing)), help),
+        match topology.all_nodes().difference(seen).iter().next() {
+            Some(missing) => field_error("order", format!("`{}` is missing", topology.name(missing)), help),
             None => Ok(()),
         }
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        // As in Jepsen: the node in the middle of each window of a majority hears from that window only.
-        let ring: Vec<HostSet> = self.order.iter().map(|target| scene.one(target)).collect();
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        // As in Jepsen, each node receives messages only from the majority-sized window centred on it.
+        let ring: Vec<HostSet> = self.order.iter().map(|target| resolver.resolve(target)).collect();
         let majority = ring.len() / 2 + 1;
-        let mut links = scene.no_links();
-        for (index, hears) in ring.iter().enumerate() {
+        let mut links = resolver.empty_links();
+        for (index, receiver) in ring.iter().enumerate() {
             for step in majority..ring.len() {
-                let deaf_to = ring[(index + ring.len() - majority / 2 + step) % ring.len()];
-                links.add(deaf_to, *hears);
+                let blocked_sender = ring[(index + ring.len() - majority / 2 + step) % ring.len()];
+                links.add(blocked_sender, *receiver);
             }
         }
-        Effect::Cut(links)
+        FaultEffect::Partition(links)
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        MajoritiesRing { order: draw.nodes() }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        MajoritiesRing { order: sampler.shuffled_nodes() }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        let order = remaining.targets(&self.order)?;
-        (order.len() >= LEAST_NODES).then_some(MajoritiesRing { order })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        let order = remaining.map_targets(&self.order)?;
+        (order.len() >= MIN_NODES).then_some(MajoritiesRing { order })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, begun_in, both, cuts, mistake, target, targets};
-    use crate::fault::topology::{SiteShape, Topology};
+    use crate::fault::kinds::tests::{
+        both_directions, partitioned_links, started, started_in, target, targets, validation_error,
+    };
+    use crate::fault::topology::{SiteSpec, Topology};
     use schism_trace::HostId;
 
     #[test]
-    fn every_node_hears_a_majority_and_no_two_the_same() {
+    fn every_node_sees_a_different_majority() {
         for nodes in 3u16..=9 {
-            let shape = SiteShape { name: "all".into(), nodes, clients: true, witness: false };
-            let topology = Topology::of([shape]);
+            let shape = SiteSpec { name: "all".into(), nodes, clients: true, witness: false };
+            let topology = Topology::from_sites([shape]);
             let order: Vec<Target> = topology.node_ids().map(|id| target(topology.name(id))).collect();
-            let active = begun_in(&topology, MajoritiesRing { order }, None);
+            let active = started_in(&topology, MajoritiesRing { order }, None);
             let mut views: Vec<Vec<u16>> = Vec::new();
             for to in topology.node_ids() {
-                let hears = topology.node_ids().filter(|from| !active.link(*from, to).cut).map(|from| from.0).collect();
+                let hears =
+                    topology.node_ids().filter(|from| !active.link(*from, to).partitioned).map(|from| from.0).collect();
                 views.push(hears);
                 let client = HostId(nodes + 1);
-                assert!(!active.link(client, to).cut && !active.link(to, client).cut);
+                assert!(!active.link(client, to).partitioned && !active.link(to, client).partitioned);
             }
             assert!(views.iter().all(|view| view.len() == usize::from(nodes / 2 + 1)), "{nodes}: {views:?}");
             assert!((0..views.len()).all(|index| views[index].contains(&(index as u16 + 1))));
@@ -111,16 +116,16 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_of_five_is_the_classic_one() {
-        let ring = begun(MajoritiesRing { order: targets(&["n1", "n2", "n3", "n4", "n5"]) }, None);
-        assert_eq!(cuts(&ring), both(&[(1, 3), (1, 4), (2, 4), (2, 5), (3, 5)]));
+    fn five_node_ring_connects_only_neighbours() {
+        let ring = started(MajoritiesRing { order: targets(&["n1", "n2", "n3", "n4", "n5"]) }, None);
+        assert_eq!(partitioned_links(&ring), both_directions(&[(1, 3), (1, 4), (2, 4), (2, 5), (3, 5)]));
     }
 
     #[test]
-    fn a_mistake_is_named() {
+    fn invalid_fields_are_reported() {
         let ring = |order: &[&str]| MajoritiesRing { order: targets(order) };
-        assert!(mistake(ring(&["n1", "n2", "n3", "n4"])).contains("`n5` is missing"));
-        assert!(mistake(ring(&["n1", "n1", "n3", "n4", "n5"])).contains("twice"));
-        assert!(mistake(ring(&["east"])).contains("not one node"));
+        assert!(validation_error(ring(&["n1", "n2", "n3", "n4"])).contains("`n5` is missing"));
+        assert!(validation_error(ring(&["n1", "n1", "n3", "n4", "n5"])).contains("twice"));
+        assert!(validation_error(ring(&["east"])).contains("not a single node"));
     }
 }

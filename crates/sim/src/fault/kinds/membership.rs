@@ -1,82 +1,82 @@
-//! An administrator changes the members of the cluster.
+//! The `membership` fault: an administrator reconfigures the cluster.
 
 use super::prelude::*;
-use crate::fault::draw::sorted;
-use crate::fault::words::all;
+use crate::fault::format::format_targets;
+use crate::fault::sampler::sorted;
 
-/// An administrator makes these nodes the voters, and all nodes again when the fault ends. The other nodes are removed,
-/// and come back as learners before they vote.
+/// A membership change that makes the given nodes the only voters.
+///
+/// The other nodes are removed. When the fault ends, they rejoin as learners and then become voters again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Membership {
-    /// The voters while it is active.
+    /// The voters while the fault is active.
     pub voters: Vec<Target>,
 }
 
 impl fmt::Display for Membership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "membership {}", all(&self.voters))
+        write!(f, "membership {}", format_targets(&self.voters))
     }
 }
 
-impl Kind for Membership {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Membership {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "membership",
-        family: Family::Members,
+        family: FaultFamily::Members,
         title: "members",
-        does: "an administrator makes these the voters, and all nodes again at the end",
-        fields: &[Field::new("voters", Holds::Nodes, "the voters, while it is active")],
-        drawn: Drawn::IfNamed,
-        least_nodes: 3,
-        leaves: Leaves::Able,
+        summary: "only the given nodes are voters until the fault ends",
+        fields: &[FieldDescriptor::new("voters", FieldType::Nodes, "the voters while the fault is active")],
+        nemesis_policy: NemesisPolicy::IfNamed,
+        min_nodes: 3,
+        impact: NodeImpact::Available,
     };
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        let set = check.hosts("voters", &self.voters)?;
-        match set.minus(check.topology.all_nodes()).iter().next() {
-            Some(client) => wrong(
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        let set = validator.resolve_hosts("voters", &self.voters)?;
+        match set.difference(validator.topology.all_nodes()).iter().next() {
+            Some(client) => field_error(
                 "voters",
-                format!("`{}` is no node", check.topology.name(client)),
+                format!("`{}` is not a node", validator.topology.name(client)),
                 "allowed: nodes, or the nodes of a site (`SITE.nodes`)",
             ),
             None => Ok(()),
         }
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Voters(scene.set(&self.voters))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Voters(resolver.resolve_all(&self.voters))
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        let mut voters = draw.nodes();
-        // At least two voters stay, and they are a majority of all nodes: whichever others are down, some voters are
-        // up.
-        let most = voters.len() - 1;
-        voters.truncate(draw.between((most / 2 + 1).max(2) as u64, most as u64) as usize);
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        let mut voters = sampler.shuffled_nodes();
+        // Keep at least two voters and a majority of all nodes, so that some voter is up whenever a minority is down.
+        let max = voters.len() - 1;
+        voters.truncate(sampler.between((max / 2 + 1).max(2) as u64, max as u64) as usize);
         Membership { voters: sorted(voters) }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Membership { voters: remaining.targets(&self.voters)? })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        Some(Membership { voters: remaining.map_targets(&self.voters)? })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, mistake, targets};
+    use crate::fault::kinds::tests::{started, targets, validation_error};
     use schism_trace::HostId;
 
     #[test]
-    fn these_are_the_voters_until_it_ends() {
-        let mut active = begun(Membership { voters: targets(&["n2", "west.nodes"]) }, None);
+    fn voters_are_restored_when_fault_ends() {
+        let mut active = started(Membership { voters: targets(&["n2", "west.nodes"]) }, None);
         assert_eq!(active.voters(), [2, 4, 5].map(HostId).into_iter().collect());
         active.end(0);
         assert_eq!(active.voters(), active.topology().all_nodes());
     }
 
     #[test]
-    fn a_client_does_not_vote() {
-        assert!(mistake(Membership { voters: targets(&["west"]) }).contains("`west.clients` is no node"));
+    fn client_hosts_cannot_be_voters() {
+        assert!(validation_error(Membership { voters: targets(&["west"]) }).contains("`west.clients` is not a node"));
     }
 }

@@ -1,16 +1,17 @@
-//! The kinds of fault, one file each: its fields, its words, its effect, how it is checked, drawn and shrunk, and its
-//! row in `docs/FAULTS.md`. Code that treats all kinds alike goes through the list at the end; `docs/GROWING.md` says
-//! how to add to it.
+//! The kinds of fault, one module each.
+//!
+//! Each module defines the fault's fields, description, effect, validation, sampling and shrinking. Generic code uses
+//! the list at the end of this file. The contributor guide explains how to add a kind.
 
 mod bridge;
 mod clock;
 mod corrupt_reads;
+mod crash;
 mod disk_errors;
 mod flapping;
 mod full_disk;
 mod hold;
 mod isolate;
-mod kill;
 mod latency;
 mod lost_sync;
 mod majorities_ring;
@@ -23,50 +24,52 @@ mod power_loss;
 mod prelude;
 mod slow_disk;
 
-use super::check::{Check, Wrong};
-use super::draw::Draw;
-use super::effect::{Effect, Scene};
-use super::kind::{Click, Description, Family, Flaps, Kind};
-use super::ranges::Ranges;
-use super::remaining::Remaining;
+use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, FlapIntervals, MenuAction};
+use super::effect::{FaultEffect, TargetResolver};
+use super::field_validation::{FieldError, TargetValidator};
+use super::ranges::NemesisRanges;
+use super::remaining_hosts::RemainingHosts;
+use super::sampler::FaultSampler;
 use super::topology::Target;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A click that the playground offers, and the fault that it makes.
+/// An entry in the playground's context menu and the fault that it creates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Offer {
-    /// `link` or `node`: what is clicked.
+pub struct MenuItem {
+    /// The clicked element: `link` or `node`.
     pub on: &'static str,
-    /// The words in the menu.
-    pub words: &'static str,
-    /// The fault, with [`Offer::A`] and [`Offer::B`] for the ends of the link, [`Offer::A`] for the node.
+    /// The menu label.
+    #[serde(rename = "words")]
+    pub label: &'static str,
+    /// The fault, with [`MenuItem::A`] as a placeholder for the node, or [`MenuItem::A`] and [`MenuItem::B`] for the
+    /// ends of the link.
     pub fault: FaultKind,
 }
 
-impl Offer {
-    /// Stands for the node that is clicked, or for one end of the link.
+impl MenuItem {
+    /// The placeholder for the clicked node or the first end of the link.
     pub const A: &'static str = "{a}";
-    /// Stands for the other end of the link.
+    /// The placeholder for the second end of the link.
     pub const B: &'static str = "{b}";
 
-    fn of<K: Kind + Into<FaultKind>>(click: &Click<K>) -> Offer {
-        let [a, b] = [Offer::A, Offer::B].map(|end| Target(end.to_owned()));
-        match click {
-            Click::Link(words, fault) => Offer { on: "link", words, fault: fault(a, b).into() },
-            Click::Node(words, fault) => Offer { on: "node", words, fault: fault(a).into() },
+    fn from_action<K: FaultDefinition + Into<FaultKind>>(action: &MenuAction<K>) -> MenuItem {
+        let [a, b] = [MenuItem::A, MenuItem::B].map(|end| Target(end.to_owned()));
+        match action {
+            MenuAction::Link(label, fault) => MenuItem { on: "link", label, fault: fault(a, b).into() },
+            MenuAction::Node(label, fault) => MenuItem { on: "node", label, fault: fault(a).into() },
         }
     }
 }
 
-/// A kind of fault, as a form or a page of documentation presents it.
+/// The catalogue entry for one kind of fault, used by forms and documentation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Entry {
-    /// Its description.
+pub struct FaultCatalogueEntry {
+    /// The static metadata of the kind.
     #[serde(flatten)]
-    pub description: &'static Description,
-    /// The faults of this kind that the playground offers.
-    pub clicks: Vec<Offer>,
+    pub descriptor: &'static FaultDescriptor,
+    /// The menu items that the playground offers for this kind.
+    pub clicks: Vec<MenuItem>,
 }
 
 macro_rules! kinds {
@@ -84,123 +87,129 @@ macro_rules! kinds {
         }
 
         $(impl From<$Kind> for FaultKind {
-            fn from(kind: $Kind) -> FaultKind {
-                FaultKind::$Kind(kind)
+            fn from(definition: $Kind) -> FaultKind {
+                FaultKind::$Kind(definition)
             }
         })*
 
         impl fmt::Display for FaultKind {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                match self { $(FaultKind::$Kind(kind) => kind.fmt(f),)* }
+                match self { $(FaultKind::$Kind(definition) => definition.fmt(f),)* }
             }
         }
 
         impl FaultKind {
-            /// The description of each kind, in the order of the list.
-            pub const DESCRIPTIONS: &'static [Description] = &[$($Kind::DESCRIPTION),*];
+           /// The descriptors of all kinds, in declaration order.
+           pub const DESCRIPTORS: &'static [FaultDescriptor] = &[$($Kind::DESCRIPTOR),*];
 
-            /// The names of all kinds in scenario files, in the same order.
-            pub const NAMES: &'static [&'static str] = &[$($Kind::DESCRIPTION.name),*];
+           /// The names of all kinds in scenario files, in declaration order.
+           pub const NAMES: &'static [&'static str] = &[$($Kind::DESCRIPTOR.name),*];
 
-            /// The description of its kind.
-            pub fn description(&self) -> &'static Description {
-                match self { $(FaultKind::$Kind(_) => &$Kind::DESCRIPTION,)* }
-            }
+           /// Returns the descriptor of this fault's kind.
+           pub fn descriptor(&self) -> &'static FaultDescriptor {
+               match self { $(FaultKind::$Kind(_) => &$Kind::DESCRIPTOR,)* }
+           }
 
-            /// Checks its fields against the topology.
-            ///
-            /// # Errors
-            /// The first field that makes no sense.
-            pub fn check(&self, check: &Check) -> Result<(), Wrong> {
-                match self { $(FaultKind::$Kind(kind) => kind.check(check),)* }
-            }
+           /// Validates the fields against the topology.
+           ///
+           /// # Errors
+           /// Returns an error for the first invalid field.
+           pub fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+               match self { $(FaultKind::$Kind(definition) => definition.validate(validator),)* }
+           }
 
-            /// Its effect on the hosts of a run.
-            pub fn effect(&self, scene: &Scene) -> Effect {
-                match self { $(FaultKind::$Kind(kind) => kind.effect(scene),)* }
-            }
+           /// Returns the effect of the fault on the hosts of a run.
+           pub fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+               match self { $(FaultKind::$Kind(definition) => definition.effect(resolver),)* }
+           }
 
-            /// A fault of the kind of this name, as the nemesis draws it.
-            ///
-            /// # Panics
-            /// If there is no such kind.
-            pub fn draw(name: &str, draw: &mut Draw) -> FaultKind {
-                $(if name == $Kind::DESCRIPTION.name {
-                    return $Kind::draw(draw).into();
-                })*
-                unreachable!("kinds are filtered before: {name}")
-            }
+           /// Samples a fault of the kind called `name`.
+           ///
+           /// # Panics
+           /// Panics if there is no such kind.
+           pub fn sample(name: &str, sampler: &mut FaultSampler) -> FaultKind {
+               $(if name == $Kind::DESCRIPTOR.name {
+                   return $Kind::sample(sampler).into();
+               })*
+               unreachable!("unknown fault kind: {name}")
+           }
 
-            /// How long a drawn fault of this kind lasts, in milliseconds, if not as long as any other kind.
-            pub fn lasts(&self, ranges: &Ranges) -> Option<[u64; 2]> {
-                match self { $(FaultKind::$Kind(_) => $Kind::lasts(ranges),)* }
-            }
+           /// Returns the range of durations for sampled faults, in milliseconds, if this kind overrides the default.
+           pub fn duration_range_ms(&self, ranges: &NemesisRanges) -> Option<[u64; 2]> {
+               match self { $(FaultKind::$Kind(_) => $Kind::duration_range_ms(ranges),)* }
+           }
 
-            /// The one host or role that it targets, if it has a single target.
-            pub fn target(&self) -> Option<&Target> {
-                match self { $(FaultKind::$Kind(kind) => kind.target(),)* }
-            }
+           /// Returns the target, if the fault has exactly one.
+           pub fn target(&self) -> Option<&Target> {
+               match self { $(FaultKind::$Kind(definition) => definition.target(),)* }
+           }
 
-            /// The targets that may name a role.
-            pub fn role_targets(&self) -> Vec<&Target> {
-                match self { $(FaultKind::$Kind(kind) => kind.role_targets(),)* }
-            }
+           /// Returns the targets that may be roles.
+           pub fn role_targets(&self) -> Vec<&Target> {
+               match self { $(FaultKind::$Kind(definition) => definition.role_targets(),)* }
+           }
 
-            /// The intervals at which it comes and goes while it lasts, if it does.
-            pub fn flaps(&self) -> Option<Flaps> {
-                match self { $(FaultKind::$Kind(kind) => kind.flaps(),)* }
-            }
+           /// Returns the down and up intervals, if the fault flaps.
+           pub fn flap_intervals(&self) -> Option<FlapIntervals> {
+               match self { $(FaultKind::$Kind(definition) => definition.flap_intervals(),)* }
+           }
 
-            /// The partition that remains if a detail is dropped that shrinking may do without, if there is one.
-            pub fn plain_cut(&self) -> Option<FaultKind> {
-                let groups = match self { $(FaultKind::$Kind(kind) => kind.plain_cut(),)* };
-                groups.map(|groups| Partition { groups }.into())
-            }
+           /// Returns a plain partition to which the shrinker may simplify this fault, if there is one.
+           pub fn simplified_partition(&self) -> Option<FaultKind> {
+               let groups = match self { $(FaultKind::$Kind(definition) => definition.simplified_partition(),)* };
+               groups.map(|groups| Partition { groups }.into())
+           }
 
-            /// The same fault among the hosts that remain when some are removed, or its plain cut if the fault itself
-            /// is no longer possible; `None` if it concerns none of them.
-            pub fn among(&self, remaining: &Remaining) -> Option<FaultKind> {
-                let same = match self { $(FaultKind::$Kind(kind) => kind.among(remaining).map(FaultKind::$Kind),)* };
-                same.or_else(|| self.plain_cut()?.among(remaining))
-            }
+           /// Returns the fault restricted to the remaining hosts, or its simplified partition if the fault itself is
+           /// no longer possible. Returns `None` if it affects none of the remaining hosts.
+           pub fn restrict_to(&self, remaining_hosts: &RemainingHosts) -> Option<FaultKind> {
+               let same = match self { $(FaultKind::$Kind(definition) => definition.restrict_to(remaining_hosts).map(FaultKind::$Kind),)* };
+               same.or_else(|| self.simplified_partition()?.restrict_to(remaining_hosts))
+           }
 
-            /// What a form or a page of documentation needs of every kind.
-            pub fn catalogue() -> Vec<Entry> {
-                vec![$(Entry { description: &$Kind::DESCRIPTION, clicks: $Kind::CLICKS.iter().map(Offer::of).collect() }),*]
-            }
+           /// Returns the catalogue entries of all kinds.
+           pub fn catalogue() -> Vec<FaultCatalogueEntry> {
+               vec![$(FaultCatalogueEntry {
+                   descriptor: &$Kind::DESCRIPTOR,
+                   clicks: $Kind::MENU_ACTIONS.iter().map(MenuItem::from_action).collect(),
+               }),*]
+           }
         }
     };
 }
 
 impl FaultKind {
-    /// The name in scenario files.
+    /// Returns the name used in scenario files.
     pub fn name(&self) -> &'static str {
-        self.description().name
+        self.descriptor().name
     }
 
-    /// Whether it cuts links, in any shape.
-    pub fn is_cut(&self) -> bool {
-        self.description().family == Family::Cut
+    /// Returns whether the fault is any kind of partition.
+    pub fn is_partition(&self) -> bool {
+        self.descriptor().family == FaultFamily::Partition
     }
 
-    /// Whether it cuts links in one direction only.
-    pub fn is_one_way_cut(&self) -> bool {
+    /// Returns whether the fault is a one-way partition.
+    pub fn is_one_way_partition(&self) -> bool {
         matches!(self, FaultKind::OneWay(_))
     }
 
-    /// Whether it concerns disks.
+    /// Returns whether the fault affects disks.
     pub fn is_disk(&self) -> bool {
-        self.description().family == Family::Disk
+        self.descriptor().family == FaultFamily::Disk
     }
 
-    /// The names of the kinds that may name a role.
-    pub fn role_takers() -> Vec<&'static str> {
-        FaultKind::DESCRIPTIONS.iter().filter(|sort| sort.takes_roles()).map(|sort| sort.name).collect()
+    /// Returns the names of the kinds that accept a role as target.
+    pub fn kinds_with_roles() -> Vec<&'static str> {
+        FaultKind::DESCRIPTORS
+            .iter()
+            .filter(|descriptor| descriptor.accepts_roles())
+            .map(|descriptor| descriptor.name)
+            .collect()
     }
 }
 
-// In the order in which tables and errors name them, and in which the nemesis deals them: another order gives every seed
-// another schedule.
+// Tables, error messages and the nemesis all use this order. Changing it changes the schedule of every seed.
 kinds! {
     partition::Partition,
     one_way::OneWay,
@@ -211,7 +220,7 @@ kinds! {
     latency::Latency,
     hold::Hold,
     messages::Messages,
-    kill::Kill,
+    crash::Crash,
     pause::Pause,
     slow_disk::SlowDisk,
     disk_errors::DiskErrors,

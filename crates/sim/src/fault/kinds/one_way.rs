@@ -1,67 +1,71 @@
-//! No message passes in one direction.
+//! The `one_way_links` fault: an asymmetric partition.
 
 use super::prelude::*;
-use crate::fault::draw::sorted;
-use crate::fault::words::all;
+use crate::fault::format::format_targets;
+use crate::fault::sampler::sorted;
 
-/// No message passes from `from` to `to`; the other direction is untouched.
+/// An asymmetric partition that drops all messages from `from` to `to`. The reverse direction is unaffected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OneWay {
-    /// The senders whose messages are lost.
+    /// The senders.
     pub from: Vec<Target>,
-    /// The receivers that do not get them.
+    /// The receivers.
     pub to: Vec<Target>,
 }
 
 impl fmt::Display for OneWay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "one-way cut {} -> {}", all(&self.from), all(&self.to))
+        write!(f, "one-way partition {} -> {}", format_targets(&self.from), format_targets(&self.to))
     }
 }
 
-impl Kind for OneWay {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for OneWay {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "one_way",
-        family: Family::Cut,
-        title: "one-way cut",
-        does: "no message passes in this direction",
+        family: FaultFamily::Partition,
+        title: "one-way loss",
+        summary: "all messages in one direction are dropped",
         fields: &[
-            Field::new("from", Holds::HostsOrRole, "the senders whose messages are lost"),
-            Field::new("to", Holds::HostsOrRole, "the receivers that do not get them"),
+            FieldDescriptor::new("from", FieldType::HostsOrRole, "the senders whose messages are lost"),
+            FieldDescriptor::new("to", FieldType::HostsOrRole, "the receivers of those messages"),
         ],
-        drawn: Drawn::Freely,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    const CLICKS: &'static [Click<Self>] =
-        &[Click::Link("cut it one way", |a, b| OneWay { from: vec![a], to: vec![b] })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] =
+        &[MenuAction::Link("partition one way", |a, b| OneWay { from: vec![a], to: vec![b] })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        if self.role_targets().into_iter().filter(|target| check.is_role(target)).count() > 1 {
-            return wrong("to", "a fault resolves one role", "allowed: one role at one end, hosts at the other");
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        if self.role_targets().into_iter().filter(|target| validator.is_role(target)).count() > 1 {
+            return field_error(
+                "to",
+                "a fault can target at most one role",
+                "allowed: one role at one end, hosts at the other",
+            );
         }
-        check.hosts_or_role("from", &self.from)?;
-        check.hosts_or_role("to", &self.to).map(|_| ())
+        validator.resolve_hosts_or_role("from", &self.from)?;
+        validator.resolve_hosts_or_role("to", &self.to).map(|_| ())
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Cut(scene.one_way(scene.set(&self.from), scene.set(&self.to)))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Partition(resolver.one_way_links(resolver.resolve_all(&self.from), resolver.resolve_all(&self.to)))
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        let (from, to) = match draw.between(1, 3) {
-            // A leader that no node hears, or that hears no node.
-            1 => (vec![Draw::leader()], draw.nodes()),
-            2 => (draw.nodes(), vec![Draw::leader()]),
-            _ => draw.halves(),
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        let (from, to) = match sampler.between(1, 3) {
+            // The leader either cannot send or cannot receive.
+            1 => (vec![FaultSampler::leader()], sampler.shuffled_nodes()),
+            2 => (sampler.shuffled_nodes(), vec![FaultSampler::leader()]),
+            _ => sampler.bipartition(),
         };
         OneWay { from: sorted(from), to: sorted(to) }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(OneWay { from: remaining.targets(&self.from)?, to: remaining.targets(&self.to)? })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        Some(OneWay { from: remaining.map_targets(&self.from)?, to: remaining.map_targets(&self.to)? })
     }
 
     fn role_targets(&self) -> Vec<&Target> {
@@ -72,23 +76,23 @@ impl Kind for OneWay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, cuts, mistake, targets};
+    use crate::fault::kinds::tests::{partitioned_links, started, targets, validation_error};
     use crate::fault::topology::TargetRole;
 
     #[test]
-    fn the_other_direction_is_left() {
-        let cut = || OneWay { from: targets(&["@leader"]), to: targets(&["west.nodes"]) };
-        assert_eq!(begun(cut(), None).role(0), Some(TargetRole::Leader));
-        assert_eq!(cuts(&begun(cut(), Some(2))), [(2, 4), (2, 5)]);
-        // A leader at the other end is not cut off from itself; a role that no host holds cuts nothing.
-        assert_eq!(cuts(&begun(cut(), Some(4))), [(4, 5)]);
-        assert_eq!(cuts(&begun(cut(), None)), []);
+    fn reverse_direction_is_unaffected() {
+        let partition = || OneWay { from: targets(&["@leader"]), to: targets(&["west.nodes"]) };
+        assert_eq!(started(partition(), None).role(0), Some(TargetRole::Leader));
+        assert_eq!(partitioned_links(&started(partition(), Some(2))), [(2, 4), (2, 5)]);
+        // A leader among the receivers is not partitioned from itself. A role without a holder has no effect.
+        assert_eq!(partitioned_links(&started(partition(), Some(4))), [(4, 5)]);
+        assert_eq!(partitioned_links(&started(partition(), None)), []);
     }
 
     #[test]
-    fn a_mistake_is_named() {
-        let cut = |from: &[&str], to: &[&str]| OneWay { from: targets(from), to: targets(to) };
-        assert!(mistake(cut(&["@leader"], &["@follower"])).contains("one role"));
-        assert!(mistake(cut(&[], &["west"])).contains("it is empty"));
+    fn invalid_fields_are_reported() {
+        let partition = |from: &[&str], to: &[&str]| OneWay { from: targets(from), to: targets(to) };
+        assert!(validation_error(partition(&["@leader"], &["@follower"])).contains("one role"));
+        assert!(validation_error(partition(&[], &["west"])).contains("the list is empty"));
     }
 }

@@ -1,9 +1,9 @@
-//! No message passes between groups of hosts.
+//! The `partition` fault: groups of hosts cannot communicate.
 
 use super::prelude::*;
-use crate::fault::words::apart;
+use crate::fault::format::format_groups;
 
-/// No message passes between hosts of different groups. A host in no group talks to all.
+/// A network partition that drops all messages between different groups. Hosts that are in no group are unaffected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Partition {
@@ -13,76 +13,76 @@ pub struct Partition {
 
 impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "partition {}", apart(&self.groups))
+        write!(f, "partition {}", format_groups(&self.groups))
     }
 }
 
-impl Kind for Partition {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Partition {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "partition",
-        family: Family::Cut,
+        family: FaultFamily::Partition,
         title: "partition",
-        does: "no message passes between hosts of different groups",
-        fields: &[Field::new("groups", Holds::Groups, "disjoint groups of hosts")],
-        drawn: Drawn::Freely,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        summary: "all messages between different groups are dropped",
+        fields: &[FieldDescriptor::new("groups", FieldType::Groups, "disjoint groups of hosts")],
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    const CLICKS: &'static [Click<Self>] =
-        &[Click::Link("cut it", |a, b| Partition { groups: vec![vec![a], vec![b]] })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] =
+        &[MenuAction::Link("partition link", |a, b| Partition { groups: vec![vec![a], vec![b]] })];
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        check.groups(&self.groups)
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validator.validate_groups(&self.groups)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Cut(scene.between_groups(&self.groups))
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Partition(resolver.links_between_groups(&self.groups))
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        Partition { groups: draw.groups() }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        Partition { groups: sampler.groups() }
     }
 
-    fn among(&self, remaining: &Remaining) -> Option<Self> {
-        Some(Partition { groups: remaining.groups(&self.groups)? })
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
+        Some(Partition { groups: remaining.map_groups(&self.groups)? })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, both, cuts, mistake, targets};
+    use crate::fault::kinds::tests::{both_directions, partitioned_links, started, targets, validation_error};
 
     fn partition(groups: &[&[&str]]) -> Partition {
         Partition { groups: groups.iter().map(|group| targets(group)).collect() }
     }
 
     #[test]
-    fn a_site_is_cut_with_its_clients() {
+    fn site_is_partitioned_with_its_clients() {
         let across: Vec<(u16, u16)> =
             [1, 2, 3, 6].into_iter().flat_map(|east| [4, 5, 7].map(|west| (east, west))).collect();
-        assert_eq!(cuts(&begun(partition(&[&["east"], &["west"]]), None)), both(&across));
+        assert_eq!(partitioned_links(&started(partition(&[&["east"], &["west"]]), None)), both_directions(&across));
     }
 
     #[test]
-    fn a_host_in_no_group_talks_to_all() {
-        assert_eq!(cuts(&begun(partition(&[&["n1"], &["n2"]]), None)), both(&[(1, 2)]));
+    fn host_in_no_group_is_unaffected() {
+        assert_eq!(partitioned_links(&started(partition(&[&["n1"], &["n2"]]), None)), both_directions(&[(1, 2)]));
     }
 
     #[test]
-    fn a_mistake_is_named_with_what_is_allowed() {
+    fn errors_list_allowed_values() {
         assert_eq!(
-            mistake(partition(&[&["east"], &["wset"]])),
-            "fault 0 (`partition` at 5000 ms), `groups`: `wset` names no node or site; allowed: n1, n2, n3, n4, n5, \
-             east, east.nodes, east.clients, west, west.nodes, west.clients"
+            validation_error(partition(&[&["east"], &["wset"]])),
+            "fault 0 (`partition` at 5000 ms), `groups`: unknown node or site `wset`; allowed: n1, n2, n3, n4, \
+             n5, east, east.nodes, east.clients, west, west.nodes, west.clients"
         );
         assert_eq!(
-            mistake(partition(&[&["east"], &["west", "n2"]])),
-            "fault 0 (`partition` at 5000 ms), `groups`: `n2` is in two groups; allowed: groups that share no host"
+            validation_error(partition(&[&["east"], &["west", "n2"]])),
+            "fault 0 (`partition` at 5000 ms), `groups`: `n2` is in two groups; allowed: disjoint groups"
         );
-        assert!(mistake(partition(&[&["east"]])).contains("give two or more groups"));
-        let role = mistake(partition(&[&["@leader"], &["west"]]));
-        assert!(role.contains("not allowed here") && role.contains("roles only in one_way, isolate, kill"), "{role}");
+        assert!(validation_error(partition(&[&["east"]])).contains("list two or more groups"));
+        let role = validation_error(partition(&[&["@leader"], &["west"]]));
+        assert!(role.contains("not allowed here") && role.contains("roles only in one_way, isolate, crash"), "{role}");
     }
 }

@@ -1,10 +1,10 @@
-//! The process is paused.
+//! The `pause` fault: a process is suspended.
 
 use super::prelude::*;
-use crate::fault::ranges::Ranges;
+use crate::fault::ranges::NemesisRanges;
 use crate::fault::state::ProcessState;
 
-/// The process stops running, as by SIGSTOP, and goes on when the fault ends.
+/// A process pause, as if by SIGSTOP. The process resumes when the fault ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
@@ -18,31 +18,31 @@ impl fmt::Display for Pause {
     }
 }
 
-impl Kind for Pause {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for Pause {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "pause",
-        family: Family::Process,
+        family: FaultFamily::Process,
         title: "pause",
-        does: "the process is paused, as by SIGSTOP",
-        fields: &[Field::TARGET],
-        drawn: Drawn::Freely,
-        least_nodes: 3,
-        leaves: Leaves::Stopped,
+        summary: "the process is paused, as if by SIGSTOP",
+        fields: &[FieldDescriptor::TARGET],
+        nemesis_policy: NemesisPolicy::ByDefault,
+        min_nodes: 3,
+        impact: NodeImpact::Stopped,
     };
 
-    const CLICKS: &'static [Click<Self>] = &[Click::Node("pause it", |target| Pause { target })];
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[MenuAction::Node("pause node", |target| Pause { target })];
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Process(scene.one(&self.target), ProcessState::Paused)
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Process(resolver.resolve(&self.target), ProcessState::Paused)
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        Pause { target: draw.victim() }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        Pause { target: sampler.node_or_role() }
     }
 
     single_target!();
 
-    fn lasts(ranges: &Ranges) -> Option<[u64; 2]> {
+    fn duration_range_ms(ranges: &NemesisRanges) -> Option<[u64; 2]> {
         ranges.pause_ms
     }
 }
@@ -50,12 +50,12 @@ impl Kind for Pause {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{begun, target};
+    use crate::fault::kinds::tests::{started, target};
     use schism_trace::HostId;
 
     #[test]
-    fn every_process_of_a_site_stands_still() {
-        let active = begun(Pause { target: target("west.nodes") }, None);
+    fn all_nodes_of_a_site_are_paused() {
+        let active = started(Pause { target: target("west.nodes") }, None);
         let states = [1, 4, 5].map(|host| active.process(HostId(host)));
         assert_eq!(states, [ProcessState::Running, ProcessState::Paused, ProcessState::Paused]);
     }

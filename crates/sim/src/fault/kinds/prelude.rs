@@ -1,26 +1,28 @@
-//! The imports that the file of every kind needs, and the methods that kinds with a single target share.
+//! Common imports for fault kinds, and shared methods for kinds with a single target.
 
-pub(super) use crate::fault::check::{Check, Wrong, wrong};
-pub(super) use crate::fault::draw::Draw;
-pub(super) use crate::fault::effect::{Effect, Scene};
-pub(super) use crate::fault::field::{Field, Holds};
-pub(super) use crate::fault::kind::{Click, Description, Drawn, Family, Kind, Leaves};
-pub(super) use crate::fault::remaining::Remaining;
+pub(super) use crate::fault::definition::{
+    FaultDefinition, FaultDescriptor, FaultFamily, MenuAction, NemesisPolicy, NodeImpact,
+};
+pub(super) use crate::fault::effect::{FaultEffect, TargetResolver};
+pub(super) use crate::fault::field::{FieldDescriptor, FieldType};
+pub(super) use crate::fault::field_validation::{FieldError, TargetValidator, field_error};
+pub(super) use crate::fault::remaining_hosts::RemainingHosts;
+pub(super) use crate::fault::sampler::FaultSampler;
 pub(super) use crate::fault::topology::Target;
 pub(super) use serde::{Deserialize, Serialize};
 pub(super) use std::fmt;
 
-/// Implements [`Kind::target`] and [`Kind::among`] for a kind whose only host is its field `target`. A default method cannot
-/// name a field.
+/// Implements [`FaultDefinition::target`] and [`FaultDefinition::restrict_to`] for a kind whose only host field is
+/// `target`. Default trait methods cannot access fields.
 macro_rules! single_target {
     () => {
         fn target(&self) -> Option<&Target> {
             Some(&self.target)
         }
 
-        fn among(&self, remaining: &Remaining) -> Option<Self> {
+        fn restrict_to(&self, remaining_hosts: &RemainingHosts) -> Option<Self> {
             let mut fault = self.clone();
-            fault.target = remaining.target(&self.target)?;
+            fault.target = remaining_hosts.map_target(&self.target)?;
             Some(fault)
         }
     };

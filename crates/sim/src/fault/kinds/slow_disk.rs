@@ -1,16 +1,16 @@
-//! A disk takes longer.
+//! The `slow_disk` fault: extra disk latency.
 
 use super::prelude::*;
-use crate::fault::check::positive;
+use crate::fault::field_validation::validate_positive;
 use crate::fault::state::DiskState;
 
-/// Each operation of a node's disk takes longer.
+/// Extra latency on every operation of a node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SlowDisk {
     /// The node or role.
     pub target: Target,
-    /// Extra time of each operation, in milliseconds.
+    /// Extra latency of each operation, in milliseconds.
     pub extra_ms: u64,
 }
 
@@ -20,32 +20,35 @@ impl fmt::Display for SlowDisk {
     }
 }
 
-impl Kind for SlowDisk {
-    const DESCRIPTION: Description = Description {
+impl FaultDefinition for SlowDisk {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
         name: "slow_disk",
-        family: Family::Disk,
+        family: FaultFamily::Disk,
         title: "slow disk",
-        does: "each sync takes longer",
-        fields: &[Field::TARGET, Field::positive("extra_ms", "extra time of each operation, in milliseconds")],
-        drawn: Drawn::IfNamed,
-        least_nodes: 2,
-        leaves: Leaves::Able,
+        summary: "each sync takes longer",
+        fields: &[
+            FieldDescriptor::TARGET,
+            FieldDescriptor::positive("extra_ms", "extra latency of each operation, in milliseconds"),
+        ],
+        nemesis_policy: NemesisPolicy::IfNamed,
+        min_nodes: 2,
+        impact: NodeImpact::Available,
     };
 
-    fn check(&self, check: &Check) -> Result<(), Wrong> {
-        positive("extra_ms", self.extra_ms)?;
-        check.node_or_role(&self.target)
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validate_positive("extra_ms", self.extra_ms)?;
+        validator.validate_node_or_role(&self.target)
     }
 
-    fn effect(&self, scene: &Scene) -> Effect {
-        Effect::Disk(
-            scene.one(&self.target),
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Disk(
+            resolver.resolve(&self.target),
             DiskState { extra_ns: self.extra_ms.saturating_mul(1_000_000), ..DiskState::default() },
         )
     }
 
-    fn draw(draw: &mut Draw) -> Self {
-        SlowDisk { target: draw.victim(), extra_ms: draw.within(draw.ranges.slow_disk_ms) }
+    fn sample(sampler: &mut FaultSampler) -> Self {
+        SlowDisk { target: sampler.node_or_role(), extra_ms: sampler.within(sampler.ranges.slow_disk_ms) }
     }
 
     single_target!();
@@ -54,18 +57,18 @@ impl Kind for SlowDisk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::tests::{acts_on_the_disk_of_n2, mistake, target};
+    use crate::fault::kinds::tests::{assert_affects_only_disk_of_n2, target, validation_error};
 
     #[test]
-    fn it_is_this_disk_and_no_other() {
-        acts_on_the_disk_of_n2(
+    fn affects_only_target_disk() {
+        assert_affects_only_disk_of_n2(
             SlowDisk { target: target("n2"), extra_ms: 3 },
             DiskState { extra_ns: 3_000_000, ..DiskState::default() },
         );
     }
 
     #[test]
-    fn a_mistake_is_named() {
-        assert!(mistake(SlowDisk { target: target("n2"), extra_ms: 0 }).contains("0 ms is out of range"));
+    fn invalid_fields_are_reported() {
+        assert!(validation_error(SlowDisk { target: target("n2"), extra_ms: 0 }).contains("0 ms is out of range"));
     }
 }

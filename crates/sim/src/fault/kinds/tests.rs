@@ -1,14 +1,14 @@
-//! What every kind in the list must satisfy, and what the tests of single kinds share.
+//! Conformance tests for all fault kinds, and helpers for the tests of individual kinds.
 
 use super::*;
-use crate::fault::field::{Field, Holds};
-use crate::fault::fold::{Active, ProcessState};
-use crate::fault::generate::Nemesis;
-use crate::fault::kind::{Drawn, Leaves};
-use crate::fault::model::{Chaos, Fault, Schedule};
+use crate::fault::active_faults::{ActiveFaults, ProcessState};
+use crate::fault::definition::{NemesisPolicy, NodeImpact};
+use crate::fault::field::{FieldDescriptor, FieldType};
+use crate::fault::model::{Fault, MessageChaos, Schedule};
+use crate::fault::nemesis::Nemesis;
 use crate::fault::state::DiskState;
 use crate::fault::topology::tests::two_sites;
-use crate::fault::topology::{SiteShape, TargetRole, Topology};
+use crate::fault::topology::{SiteSpec, TargetRole, Topology};
 use crate::fault::validate::validate;
 use schism_trace::HostId;
 use serde_json::{Map, Value, json};
@@ -22,44 +22,44 @@ pub(crate) fn targets(names: &[&str]) -> Vec<Target> {
     names.iter().map(|name| target(name)).collect()
 }
 
-/// One fault that has begun, its role held by `resolved`.
-pub(crate) fn begun_in(topology: &Topology, kind: impl Into<FaultKind>, resolved: Option<u16>) -> Active {
+/// Starts a single fault whose role is held by `resolved`.
+pub(crate) fn started_in(topology: &Topology, kind: impl Into<FaultKind>, resolved: Option<u16>) -> ActiveFaults {
     let faults = vec![Fault { at_ms: 0, for_ms: None, kind: kind.into(), when: None }];
-    let mut active = Active::new(topology, &Schedule { faults }, Chaos::NONE, 1000).unwrap();
-    active.begin(0, resolved.map(HostId));
+    let mut active = ActiveFaults::new(topology, &Schedule { faults }, MessageChaos::NONE, 1000).unwrap();
+    active.start(0, resolved.map(HostId));
     active
 }
 
-/// The same in [`two_sites`].
-pub(crate) fn begun(kind: impl Into<FaultKind>, resolved: Option<u16>) -> Active {
-    begun_in(&two_sites(), kind, resolved)
+/// Starts a single fault in [`two_sites`].
+pub(crate) fn started(kind: impl Into<FaultKind>, resolved: Option<u16>) -> ActiveFaults {
+    started_in(&two_sites(), kind, resolved)
 }
 
-/// A fault on `n2` gives its disk this state, and no other disk any.
-pub(crate) fn acts_on_the_disk_of_n2(kind: impl Into<FaultKind>, state: DiskState) {
-    let active = begun(kind, None);
+/// Asserts that the fault puts the disk of n2 into `state` and leaves the disk of n1 unaffected.
+pub(crate) fn assert_affects_only_disk_of_n2(kind: impl Into<FaultKind>, state: DiskState) {
+    let active = started(kind, None);
     assert_eq!(active.disk(HostId(2)), state);
     assert_eq!(active.disk(HostId(1)), DiskState::default());
 }
 
-/// The links that are cut, as (from, to).
-pub(crate) fn cuts(active: &Active) -> Vec<(u16, u16)> {
-    let hosts = || 1..active.topology().hosts() as u16;
+/// Returns the partitioned links as (from, to).
+pub(crate) fn partitioned_links(active: &ActiveFaults) -> Vec<(u16, u16)> {
+    let hosts = || 1..active.topology().host_count() as u16;
     hosts()
         .flat_map(|from| hosts().map(move |to| (from, to)))
-        .filter(|(from, to)| active.link(HostId(*from), HostId(*to)).cut)
+        .filter(|(from, to)| active.link(HostId(*from), HostId(*to)).partitioned)
         .collect()
 }
 
-/// Each pair in both directions, in order.
-pub(crate) fn both(pairs: &[(u16, u16)]) -> Vec<(u16, u16)> {
+/// Returns each pair in both directions, sorted.
+pub(crate) fn both_directions(pairs: &[(u16, u16)]) -> Vec<(u16, u16)> {
     let mut all: Vec<_> = pairs.iter().flat_map(|(a, b)| [(*a, *b), (*b, *a)]).collect();
     all.sort_unstable();
     all
 }
 
-/// The error for a fault that makes no sense in [`two_sites`].
-pub(crate) fn mistake(kind: impl Into<FaultKind>) -> String {
+/// Returns the validation error for a fault in [`two_sites`].
+pub(crate) fn validation_error(kind: impl Into<FaultKind>) -> String {
     let fault = Fault { at_ms: 5000, for_ms: Some(1000), kind: kind.into(), when: None };
     validate(&[fault], &two_sites(), 10_000).unwrap_err().to_string()
 }
@@ -69,9 +69,13 @@ fn check(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
     validate(&[fault], topology, 1000).map_err(|error| error.to_string())
 }
 
-/// Faults of a kind as the nemesis draws them.
-fn examples(sort: &Description, topology: &Topology) -> Vec<FaultKind> {
-    (0..100).map(|seed| FaultKind::draw(sort.name, &mut Draw::new(topology, &Ranges::default(), seed))).collect()
+/// Returns sampled faults of the given kind.
+fn examples(descriptor: &FaultDescriptor, topology: &Topology) -> Vec<FaultKind> {
+    (0..100)
+        .map(|seed| {
+            FaultKind::sample(descriptor.name, &mut FaultSampler::new(topology, &NemesisRanges::default(), seed))
+        })
+        .collect()
 }
 
 fn object(kind: &FaultKind) -> Map<String, Value> {
@@ -82,19 +86,19 @@ fn read(object: Map<String, Value>) -> Result<FaultKind, String> {
     serde_json::from_value(Value::Object(object)).map_err(|error| error.to_string())
 }
 
-/// Calls `act` on every string in a value.
-fn each_name(value: &mut Value, message_fault: &mut dyn FnMut(&mut String)) {
+/// Calls `visit` on every string in `value`.
+fn each_name(value: &mut Value, visit: &mut dyn FnMut(&mut String)) {
     match value {
-        Value::String(name) => message_fault(name),
-        Value::Array(values) => values.iter_mut().for_each(|value| each_name(value, message_fault)),
+        Value::String(name) => visit(name),
+        Value::Array(values) => values.iter_mut().for_each(|value| each_name(value, visit)),
         _ => {}
     }
 }
 
-/// The hosts that a fault names.
+/// Returns the target names in a fault.
 fn names(kind: &FaultKind) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for field in kind.description().fields.iter().filter(|field| field.holds != Holds::MessageKinds) {
+    for field in kind.descriptor().fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
         if let Some(value) = object(kind).get_mut(field.name) {
             each_name(value, &mut |name| {
                 names.insert(name.clone());
@@ -105,26 +109,26 @@ fn names(kind: &FaultKind) -> BTreeSet<String> {
 }
 
 #[test]
-fn a_kind_is_called_as_its_file_and_as_in_scenario_files() {
+fn kind_name_matches_module_and_serialized_name() {
     assert_eq!(FILES, FaultKind::NAMES);
     assert_eq!(FaultKind::NAMES.iter().collect::<BTreeSet<_>>().len(), FaultKind::NAMES.len());
-    for sort in FaultKind::DESCRIPTIONS {
-        for kind in examples(sort, &two_sites()) {
-            assert_eq!((kind.name(), &object(&kind)["fault"]), (sort.name, &json!(sort.name)));
+    for descriptor in FaultKind::DESCRIPTORS {
+        for kind in examples(descriptor, &two_sites()) {
+            assert_eq!((kind.name(), &object(&kind)["fault"]), (descriptor.name, &json!(descriptor.name)));
         }
     }
 }
 
 #[test]
 fn every_kind_is_validated() {
-    let five = SiteShape { name: "one".into(), nodes: 5, clients: false, witness: false };
-    for topology in [two_sites(), Topology::of([five])] {
-        for sort in FaultKind::DESCRIPTIONS {
-            for kind in examples(sort, &topology) {
+    let five = SiteSpec { name: "one".into(), nodes: 5, clients: false, witness: false };
+    for topology in [two_sites(), Topology::from_sites([five])] {
+        for descriptor in FaultKind::DESCRIPTORS {
+            for kind in examples(descriptor, &topology) {
                 assert_eq!(check(&kind, &topology), Ok(()), "{kind:?}");
                 let nobody = {
                     let mut object = object(&kind);
-                    for field in sort.fields.iter().filter(|field| field.holds != Holds::MessageKinds) {
+                    for field in descriptor.fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
                         if let Some(value) = object.get_mut(field.name) {
                             each_name(value, &mut |name| *name = "nobody".into());
                         }
@@ -140,43 +144,44 @@ fn every_kind_is_validated() {
 }
 
 #[test]
-fn every_field_is_said_and_no_other_is_read() {
-    for sort in FaultKind::DESCRIPTIONS {
-        let said: Vec<&str> = sort.fields.iter().map(|field| field.name).collect();
-        let examples = examples(sort, &two_sites());
+fn declared_fields_match_serialized_fields() {
+    for descriptor in FaultKind::DESCRIPTORS {
+        let declared: Vec<&str> = descriptor.fields.iter().map(|field| field.name).collect();
+        let examples = examples(descriptor, &two_sites());
         for kind in &examples {
             let written = object(kind);
-            assert!(written.keys().all(|key| key == "fault" || said.contains(&key.as_str())), "{written:?}");
+            assert!(written.keys().all(|key| key == "fault" || declared.contains(&key.as_str())), "{written:?}");
             assert_eq!(read(written.clone()).as_ref(), Ok(kind));
-            for field in sort.fields {
-                assert!(!field.words.is_empty());
+            for field in descriptor.fields {
+                assert!(!field.description.is_empty());
                 let mut without = written.clone();
                 let was_there = without.remove(field.name).is_some();
-                assert!(was_there || !field.required, "{}: {}", sort.name, field.name);
-                assert_eq!(read(without).is_ok(), !field.required, "{}: {}", sort.name, field.name);
+                assert!(was_there || !field.required, "{}: {}", descriptor.name, field.name);
+                assert_eq!(read(without).is_ok(), !field.required, "{}: {}", descriptor.name, field.name);
             }
             let mut more = written;
             more.insert("ponies".into(), json!(1));
-            assert!(read(more).unwrap_err().contains("ponies"), "{}", sort.name);
+            assert!(read(more).unwrap_err().contains("ponies"), "{}", descriptor.name);
         }
     }
 }
 
-/// Exactly the values that a field declares are allowed: the ends of its range are, and values beyond are not.
+/// The bounds of each declared range are accepted, and values beyond them are rejected.
 #[test]
-fn the_range_of_every_number_is_what_is_allowed() {
-    let numbers = |sort: &'static Description| {
-        sort.fields.iter().filter_map(|field| match field.holds {
-            Holds::Number { least, most } => Some((field.name, least, most)),
+fn declared_ranges_match_validation() {
+    let numbers = |descriptor: &'static FaultDescriptor| {
+        descriptor.fields.iter().filter_map(|field| match field.field_type {
+            FieldType::Number { min, max } => Some((field.name, min, max)),
             _ => None,
         })
     };
-    for sort in FaultKind::DESCRIPTIONS {
-        for (name, least, most) in numbers(sort) {
-            // One field may be bound to another one, which some example then leaves out.
+    for descriptor in FaultKind::DESCRIPTORS {
+        for (name, min, max) in numbers(descriptor) {
+            // A field may depend on another optional field, so also try omitting each of those.
             let is_allowed = |value: i64| {
-                examples(sort, &two_sites()).iter().any(|kind| {
-                    let optional = sort.fields.iter().filter(|field| !field.required).map(|field| Some(field.name));
+                examples(descriptor, &two_sites()).iter().any(|kind| {
+                    let optional =
+                        descriptor.fields.iter().filter(|field| !field.required).map(|field| Some(field.name));
                     [None].into_iter().chain(optional).any(|left_out| {
                         let mut object = object(kind);
                         left_out.map(|other| object.remove(other));
@@ -185,21 +190,21 @@ fn the_range_of_every_number_is_what_is_allowed() {
                     })
                 })
             };
-            assert!(is_allowed(least) && is_allowed(most), "{}: {name}", sort.name);
-            let beyond = [least.checked_sub(1), most.checked_add(1)].into_iter().flatten();
-            beyond.for_each(|value| assert!(!is_allowed(value), "{}: {name} = {value}", sort.name));
+            assert!(is_allowed(min) && is_allowed(max), "{}: {name}", descriptor.name);
+            let beyond = [min.checked_sub(1), max.checked_add(1)].into_iter().flatten();
+            beyond.for_each(|value| assert!(!is_allowed(value), "{}: {name} = {value}", descriptor.name));
         }
     }
 }
 
-/// A role is allowed exactly where the field says so, and the fold resolves it there.
+/// A role is accepted, and then resolved, exactly where the field type allows one.
 #[test]
-fn roles_are_taken_where_the_fields_say_so() {
-    for sort in FaultKind::DESCRIPTIONS {
-        let examples = examples(sort, &two_sites());
+fn roles_are_accepted_where_declared() {
+    for descriptor in FaultKind::DESCRIPTORS {
+        let examples = examples(descriptor, &two_sites());
         let plain = examples.iter().find(|kind| names(kind).iter().all(|name| !name.starts_with('@')));
-        let plain = plain.unwrap_or_else(|| panic!("{}: no example without a role", sort.name));
-        for field in sort.fields.iter().filter(|field| field.holds != Holds::MessageKinds) {
+        let plain = plain.unwrap_or_else(|| panic!("{}: no example without a role", descriptor.name));
+        for field in descriptor.fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
             let mut object = object(plain);
             let mut is_changed = false;
             if let Some(value) = object.get_mut(field.name) {
@@ -215,13 +220,13 @@ fn roles_are_taken_where_the_fields_say_so() {
             let kind = read(object).unwrap();
             match check(&kind, &two_sites()) {
                 Ok(()) => {
-                    assert!(field.takes_role(), "{kind}");
-                    assert_eq!(begun(kind, Some(1)).role(0), Some(TargetRole::Leader));
+                    assert!(field.accepts_role(), "{kind}");
+                    assert_eq!(started(kind, Some(1)).role(0), Some(TargetRole::Leader));
                 }
                 Err(error) => {
-                    assert!(!field.takes_role(), "{error}");
-                    let takers = FaultKind::role_takers().join(", ");
-                    assert!(error.ends_with(&format!("roles only in {takers}")), "{error}");
+                    assert!(!field.accepts_role(), "{error}");
+                    let kinds = FaultKind::kinds_with_roles().join(", ");
+                    assert!(error.ends_with(&format!("roles only in {kinds}")), "{error}");
                 }
             }
         }
@@ -229,108 +234,129 @@ fn roles_are_taken_where_the_fields_say_so() {
 }
 
 #[test]
-fn every_kind_has_words() {
-    let mut said = BTreeSet::new();
-    for sort in FaultKind::DESCRIPTIONS {
-        assert!(!sort.does.is_empty() && !sort.title.is_empty() && sort.title.len() <= 14, "{}", sort.name);
-        for kind in examples(sort, &two_sites()).iter().take(1) {
-            let words = kind.to_string();
-            names(kind).iter().for_each(|name| assert!(words.contains(name.as_str()), "{words}: {name}"));
-            assert!(said.insert(words.clone()), "{words} stands for two kinds");
+fn every_kind_has_a_distinct_description() {
+    let mut seen = BTreeSet::new();
+    for descriptor in FaultKind::DESCRIPTORS {
+        assert!(
+            !descriptor.summary.is_empty() && !descriptor.title.is_empty() && descriptor.title.len() <= 14,
+            "{}",
+            descriptor.name
+        );
+        for kind in examples(descriptor, &two_sites()).iter().take(1) {
+            let description = kind.to_string();
+            names(kind).iter().for_each(|name| assert!(description.contains(name.as_str()), "{description}: {name}"));
+            assert!(seen.insert(description.clone()), "two kinds have the description {description}");
         }
     }
 }
 
 #[test]
-fn every_kind_is_drawn_or_says_why_not() {
-    for sort in FaultKind::DESCRIPTIONS {
-        let nemesis = Nemesis { kinds: vec![sort.name.into()], ..Nemesis::default() };
-        if let Drawn::Never(because) = sort.drawn {
-            assert!(!because.is_empty() && !Nemesis::possible_kinds(&two_sites()).contains(&sort.name));
+fn every_kind_follows_its_nemesis_policy() {
+    for descriptor in FaultKind::DESCRIPTORS {
+        let nemesis = Nemesis { kinds: vec![descriptor.name.into()], ..Nemesis::default() };
+        if let NemesisPolicy::Never(reason) = descriptor.nemesis_policy {
+            assert!(!reason.is_empty() && !Nemesis::possible_kinds(&two_sites()).contains(&descriptor.name));
             continue;
         }
-        let drawn: Vec<Fault> = (0..20).flat_map(|seed| nemesis.generate(&two_sites(), seed)).collect();
-        assert!(drawn.iter().any(|fault| fault.kind.name() == sort.name), "{}", sort.name);
-        // The nemesis falls back to latency where too many nodes would be away.
-        assert!(drawn.iter().all(|fault| [sort.name, "latency"].contains(&fault.kind.name())), "{}", sort.name);
-        let freely = (0..20).flat_map(|seed| Nemesis::default().generate(&two_sites(), seed));
-        let is_there = freely.map(|fault| fault.kind.name()).any(|name| name == sort.name);
-        assert_eq!(is_there, sort.drawn == Drawn::Freely, "{}", sort.name);
-        let too_few = SiteShape { name: "a".into(), nodes: sort.least_nodes as u16 - 1, clients: true, witness: false };
-        assert!(!Nemesis::possible_kinds(&Topology::of([too_few])).contains(&sort.name), "{}", sort.name);
+        let sampled: Vec<Fault> = (0..20).flat_map(|seed| nemesis.generate(&two_sites(), seed)).collect();
+        assert!(sampled.iter().any(|fault| fault.kind.name() == descriptor.name), "{}", descriptor.name);
+        // The nemesis falls back to latency if too many nodes would be down.
+        assert!(
+            sampled.iter().all(|fault| [descriptor.name, "latency"].contains(&fault.kind.name())),
+            "{}",
+            descriptor.name
+        );
+        let by_default = (0..20).flat_map(|seed| Nemesis::default().generate(&two_sites(), seed));
+        let is_there = by_default.map(|fault| fault.kind.name()).any(|name| name == descriptor.name);
+        assert_eq!(is_there, descriptor.nemesis_policy == NemesisPolicy::ByDefault, "{}", descriptor.name);
+        let too_few =
+            SiteSpec { name: "a".into(), nodes: descriptor.min_nodes as u16 - 1, clients: true, witness: false };
+        assert!(
+            !Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(&descriptor.name),
+            "{}",
+            descriptor.name
+        );
     }
 }
 
-/// When a node is removed, the rest of the fault names no host that is gone and makes sense among the others.
+/// After a node is removed, the fault is still valid and no longer names it.
 #[test]
-fn every_kind_is_shrunk() {
-    let site = |name: &str, nodes| SiteShape { name: name.into(), nodes, clients: true, witness: false };
-    let smaller = Topology::of([site("east", 3), site("west", 1)]);
+fn every_kind_can_be_restricted_to_fewer_hosts() {
+    let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, clients: true, witness: false };
+    let smaller = Topology::from_sites([site("east", 3), site("west", 1)]);
     let without_n5 = |target: &Target| smaller.resolve(target).is_ok().then(|| target.clone());
-    for sort in FaultKind::DESCRIPTIONS {
+    for descriptor in FaultKind::DESCRIPTORS {
         let mut survivors = 0;
-        for kind in examples(sort, &two_sites()) {
-            assert_eq!(kind.among(&Remaining(&|target| Some(target.clone()))).as_ref(), Some(&kind), "all remain");
-            if let Some(left) = kind.among(&Remaining(&without_n5)) {
+        for kind in examples(descriptor, &two_sites()) {
+            assert_eq!(
+                kind.restrict_to(&RemainingHosts(&|target| Some(target.clone()))).as_ref(),
+                Some(&kind),
+                "all remain"
+            );
+            if let Some(left) = kind.restrict_to(&RemainingHosts(&without_n5)) {
                 assert_eq!(check(&left, &smaller), Ok(()), "{kind} became {left}");
                 survivors += 1;
             }
-            match kind.among(&Remaining(&|_| None)) {
+            match kind.restrict_to(&RemainingHosts(&|_| None)) {
                 Some(left) => assert!(names(&kind).is_empty() && left == kind, "{kind} became {left}"),
                 None => assert!(!names(&kind).is_empty(), "{kind}"),
             }
-            let renamed = kind.among(&Remaining(&|target| Some(Target(format!("{}-new", target.0))))).unwrap();
+            let renamed =
+                kind.restrict_to(&RemainingHosts(&|target| Some(Target(format!("{}-new", target.0))))).unwrap();
             let expected: BTreeSet<String> = names(&kind).iter().map(|name| format!("{name}-new")).collect();
-            assert_eq!((names(&renamed), renamed.name()), (expected, sort.name));
+            assert_eq!((names(&renamed), renamed.name()), (expected, descriptor.name));
         }
-        assert!(survivors > 0, "{} never survives", sort.name);
+        assert!(survivors > 0, "{} never survives", descriptor.name);
     }
 }
 
-/// A plain cut that shrinking puts in a fault's place cuts the same links as the fault does.
+/// The simplified partition affects the same links as the original fault.
 #[test]
-fn a_plain_cut_is_no_other_cut() {
-    for kind in FaultKind::DESCRIPTIONS.iter().flat_map(|sort| examples(sort, &two_sites())) {
-        let Some(plain) = kind.plain_cut() else { continue };
+fn simplified_partition_affects_same_links() {
+    for kind in FaultKind::DESCRIPTORS.iter().flat_map(|descriptor| examples(descriptor, &two_sites())) {
+        let Some(plain) = kind.simplified_partition() else { continue };
         assert_eq!(check(&plain, &two_sites()), Ok(()));
-        assert_eq!(cuts(&begun(plain, None)), cuts(&begun(kind, None)));
+        assert_eq!(partitioned_links(&started(plain, None)), partitioned_links(&started(kind, None)));
     }
 }
 
-/// What a kind declares about itself is what it does.
 #[test]
-fn family_and_toll_are_those_of_the_effect() {
-    for sort in FaultKind::DESCRIPTIONS {
-        for kind in examples(sort, &two_sites()) {
-            let active = begun(kind.clone(), Some(1));
+fn declared_family_and_impact_match_effect() {
+    for descriptor in FaultKind::DESCRIPTORS {
+        for kind in examples(descriptor, &two_sites()) {
+            let active = started(kind.clone(), Some(1));
             let is_stopped = (1..=5).any(|host| active.process(HostId(host)) != ProcessState::Running);
             let waits = (1..=5).any(|host| active.disk(HostId(host)).power_at.is_some());
-            assert_eq!(is_stopped || waits, sort.leaves == Leaves::Stopped, "{kind}");
-            assert_eq!(!cuts(&active).is_empty(), sort.family == Family::Cut, "{kind}");
-            let is_wrong = (1..=5).any(|host| active.disk(HostId(host)) != Default::default());
-            assert!(!is_wrong || sort.family == Family::Disk, "{kind}");
-            let is_wrong = (1..=5).any(|host| active.clock(HostId(host)) != Default::default());
-            assert_eq!(is_wrong, sort.family == Family::Clock, "{kind}");
+            assert_eq!(is_stopped || waits, descriptor.impact == NodeImpact::Stopped, "{kind}");
+            assert_eq!(!partitioned_links(&active).is_empty(), descriptor.family == FaultFamily::Partition, "{kind}");
+            let is_affected = (1..=5).any(|host| active.disk(HostId(host)) != Default::default());
+            assert!(!is_affected || descriptor.family == FaultFamily::Disk, "{kind}");
+            let is_affected = (1..=5).any(|host| active.clock(HostId(host)) != Default::default());
+            assert_eq!(is_affected, descriptor.family == FaultFamily::Clock, "{kind}");
         }
     }
 }
 
 #[test]
-fn what_a_click_makes_is_a_fault_of_these_places() {
+fn menu_items_create_valid_faults() {
     for entry in FaultKind::catalogue() {
-        for Offer { on, words, fault } in entry.clicks {
-            let places: &[&str] = if on == "link" { &[Offer::A, Offer::B] } else { &[Offer::A] };
-            assert_eq!(names(&fault), places.iter().map(|place| (*place).to_owned()).collect(), "{words}");
-            let filled = serde_json::to_string(&fault).unwrap().replace(Offer::A, "n1").replace(Offer::B, "n2");
+        for MenuItem { on, label: description, fault } in entry.clicks {
+            let placeholders: &[&str] = if on == "link" { &[MenuItem::A, MenuItem::B] } else { &[MenuItem::A] };
+            assert_eq!(
+                names(&fault),
+                placeholders.iter().map(|placeholder| (*placeholder).to_owned()).collect(),
+                "{description}"
+            );
+            let filled = serde_json::to_string(&fault).unwrap().replace(MenuItem::A, "n1").replace(MenuItem::B, "n2");
             let fault: FaultKind = serde_json::from_str(&filled).unwrap();
-            assert_eq!(check(&fault, &two_sites()), Ok(()), "{words}");
+            assert_eq!(check(&fault, &two_sites()), Ok(()), "{description}");
         }
     }
 }
 
 #[test]
-fn a_field_that_is_optional_is_the_same_otherwise() {
-    let field = Field::positive("extra_ms", "words");
+fn optional_changes_only_the_required_flag() {
+    let field = FieldDescriptor::positive("extra_ms", "words");
     assert!(field.required && !field.optional().required);
-    assert_eq!(field.optional().holds, field.holds);
+    assert_eq!(field.optional().field_type, field.field_type);
 }

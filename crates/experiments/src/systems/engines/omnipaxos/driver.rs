@@ -1,156 +1,160 @@
-//! omnipaxos as the engine of a node: what must be durable before it speaks, what it has decided, and what its clients
-//! wait for.
+//! Adapts OmniPaxos to the node's event loop: persists state before sending messages, applies decided entries, and
+//! responds to clients.
 
-use super::Setup;
-use super::lines::{Came, Lines};
-use super::state::{Change, Disk, Effects, Log, Logged, Machine, OmniPaxos, Proposed, position};
-use crate::systems::engines::cluster::Latest;
-use crate::systems::engines::mailroom::{Arrival, Batch, Mailroom, Post};
-use crate::systems::engines::node::Engine;
-use crate::systems::engines::pending::{Asked, Pending};
+use super::OmniPaxosNodeConfig;
+use super::ordered_channel::{ChannelEvent, OrderedChannels};
+use super::state::{Change, Disk, Effects, Machine, OmniPaxos, PaxosEntry, PaxosStorage, Proposal, position};
+use crate::systems::engines::cluster::StateMachineSlot;
+use crate::systems::engines::mailbox::{Mailbox, NetworkInput, OutgoingMessage, ResponseBatch};
+use crate::systems::engines::node::EngineDriver;
+use crate::systems::engines::pending::{ClientRequest, PendingProposals};
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::messages::Message;
 use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::{ClusterConfig, OmniPaxosConfig, ServerConfig};
 use schism::host::{Host, lock};
-use schism::kv::{Applied, Command};
+use schism::kv::{ApplyResult, Command};
+use schism::systems::storage::durability_probe::durability_probe;
 use schism::systems::storage::layout;
-use schism::systems::storage::survey::survey;
 use schism::systems::storage::write_queue::WriteQueue;
 use schism::trace::encoding::hash;
-use schism::trace::{HostId, MessageKind, Role, Scope, What};
+use schism::trace::{EventKind, HostId, KeyScope, MessageKind, Role};
 use std::error::Error;
 use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-/// omnipaxos between its inputs and its outputs.
-pub(crate) struct Driver {
+/// The driver for one OmniPaxos process.
+pub(crate) struct OmniPaxosDriver {
     host: Host,
-    paxos: omnipaxos::OmniPaxos<Proposed, Log>,
-    log: Log,
+    paxos: omnipaxos::OmniPaxos<Proposal, PaxosStorage>,
+    log: PaxosStorage,
     machine: Arc<Mutex<Machine>>,
-    lines: Lines,
-    pending: Pending,
-    done: Vec<(Command, Applied)>,
+    channels: OrderedChannels,
+    pending: PendingProposals,
+    completed: Vec<(Command, ApplyResult)>,
     promised: Ballot,
-    /// The index up to which the log was last said to be decided.
+    /// The most recently recorded decided index.
     decided: u64,
     role: Option<(Role, u64)>,
 }
 
-impl Driver {
-    /// omnipaxos on what a node's disk holds.
+impl OmniPaxosDriver {
+    /// Starts OmniPaxos from the state on the node's disk.
     ///
     /// # Errors
-    /// When the storage cannot be read, or the deployment is no cluster.
-    pub(crate) fn start(setup: &Rc<Setup>, host: &Host, latest: &Latest<OmniPaxos>) -> Result<Driver, Box<dyn Error>> {
+    /// Returns an error if the storage cannot be read or the cluster configuration is invalid.
+    pub(crate) fn start(
+        node_config: &Rc<OmniPaxosNodeConfig>,
+        host: &Host,
+        slot: &StateMachineSlot<OmniPaxos>,
+    ) -> Result<OmniPaxosDriver, Box<dyn Error>> {
         let database = layout::open::<OmniPaxos>(host.disk())?;
         let (disk, machine): (Disk, Machine) = layout::load(&database)?;
-        host.record(What::Restored { upto: machine.applied });
+        host.record(EventKind::Restored { upto: machine.applied });
         let promised = disk.vote.unwrap_or_default().promised;
-        let queue = WriteQueue::new(host.clone(), database, layout::write).surveyed(survey(host));
-        let log = Log { disk: Arc::new(Mutex::new(disk)), queue, is_ahead: Rc::default() };
+        let queue = WriteQueue::new(host.clone(), database, layout::write).with_probe(durability_probe(host));
+        let log = PaxosStorage { disk: Arc::new(Mutex::new(disk)), queue, needs_flush: Rc::default() };
         let machine = Arc::new(Mutex::new(machine));
-        *latest.borrow_mut() = Some(machine.clone());
+        *slot.borrow_mut() = Some(machine.clone());
         let config = OmniPaxosConfig {
             cluster_config: ClusterConfig {
                 configuration_id: 1,
-                nodes: setup.nodes.iter().map(|node| u64::from(node.0)).collect(),
+                nodes: node_config.nodes.iter().map(|node| u64::from(node.0)).collect(),
                 ..ClusterConfig::default()
             },
             server_config: ServerConfig {
                 pid: u64::from(host.id().0),
-                election_tick_timeout: setup.election,
-                resend_message_tick_timeout: setup.resend,
+                election_tick_timeout: node_config.election_ticks,
+                resend_message_tick_timeout: node_config.resend_ticks,
                 ..ServerConfig::default()
             },
         };
-        Ok(Driver {
+        Ok(OmniPaxosDriver {
             host: host.clone(),
             paxos: config.build(log.clone())?,
             log,
             machine,
-            lines: Lines::default(),
-            pending: Pending::default(),
-            done: Vec::new(),
+            channels: OrderedChannels::default(),
+            pending: PendingProposals::default(),
+            completed: Vec::new(),
             promised,
             decided: 0,
             role: None,
         })
     }
 
-    fn leads(&self) -> bool {
-        self.role.is_some_and(|(role, _)| role == Role::Primary)
+    fn is_leader(&self) -> bool {
+        self.role.is_some_and(|(role, _)| role == Role::Leader)
     }
 
-    /// Whom to ask instead of this node.
-    fn hint(&self) -> Option<HostId> {
+    /// Returns the node to which a rejected client should be redirected.
+    fn leader_hint(&self) -> Option<HostId> {
         let leader = self.paxos.get_current_leader().map(|(pid, _)| HostId(pid as u16));
         leader.filter(|leader| *leader != self.host.id())
     }
 
-    /// Records the ballot that this node has promised, which is durable now, and the role that it has in it.
-    fn took_part(&mut self) {
+    /// Records the promised ballot, which is now durable, and the node's role in that ballot.
+    fn record_ballot_and_role(&mut self) {
         let ballot = self.paxos.get_promise();
         let (term, leader) = (u64::from(ballot.n), HostId(ballot.pid as u16));
         if ballot != self.promised {
             self.promised = ballot;
-            self.host.record(What::Vote { term, candidate: leader, committed: false });
+            self.host.record(EventKind::Vote { term, candidate: leader, committed: false });
         }
         let is_accepting = self.paxos.get_current_leader().is_some_and(|(_, is_accepting)| is_accepting);
         let role = match (leader == self.host.id(), is_accepting) {
-            (true, true) => Role::Primary,
+            (true, true) => Role::Leader,
             (true, false) => Role::Candidate,
-            (false, _) => Role::Backup,
+            (false, _) => Role::Follower,
         };
         if self.role != Some((role, term)) {
             self.role = Some((role, term));
-            self.host.record_role(role, Scope::All, term);
+            self.host.record_role(role, KeyScope::All, term);
         }
     }
 
-    /// Applies what is decided.
+    /// Applies all newly decided entries.
     fn apply(&mut self) {
         let mut machine = lock(&self.machine);
         let applied = machine.applied.map_or(0, |at| at.index);
         let decided = self.paxos.get_decided_idx() as u64;
-        // Whatever it is: an index that goes back is for a check to find.
+        // Record every change, so that a checker can detect a decided index that moves backwards.
         if decided != self.decided {
             self.decided = decided;
-            self.host.record(What::Commit { upto: position(decided) });
+            self.host.record(EventKind::Commit { upto: position(decided) });
         }
         if decided <= applied {
             return;
         }
-        let entries: Vec<Logged> = lock(&self.log.disk).log.range(applied + 1..=decided).map(|(_, e)| *e).collect();
+        let entries: Vec<PaxosEntry> = lock(&self.log.disk).log.range(applied + 1..=decided).map(|(_, e)| *e).collect();
         let mut effects = Effects::default();
         for entry in entries {
-            let Command { tag, op } = entry.command;
+            let Command { request_id, op } = entry.command;
             let at = position(entry.index);
-            let answer = machine.apply(entry, &mut effects);
+            let result = machine.apply(entry, &mut effects);
             let payload = hash(&entry);
-            self.host.record(What::ApplyEntry { at, payload, command: Some(tag) });
-            if let Some(Applied::Fresh(_)) = answer {
-                self.host.record(What::Apply { tag, key: op.key(), entry: Some(at) });
+            self.host.record(EventKind::ApplyEntry { at, payload, command: Some(request_id) });
+            if let Some(ApplyResult::Fresh(_)) = result {
+                self.host.record(EventKind::Apply { request_id, key: op.key(), entry: Some(at) });
             }
-            self.done.extend(answer.map(|answer| (entry.command, answer)));
+            self.completed.extend(result.map(|result| (entry.command, result)));
         }
-        // Not awaited: if this is lost, the entries are applied again from the log.
-        self.log.queue.change(Change::Apply(effects));
+        // Do not wait for this write: if it is lost, the entries are reapplied from the log.
+        self.log.queue.push(Change::Apply(effects));
     }
 
-    fn came(&mut self, came: Came) {
-        match came {
-            Came::Message(message) => self.paxos.handle_incoming(message),
-            Came::Lost(peer) => self.paxos.reconnected(peer),
+    fn event(&mut self, events: ChannelEvent) {
+        match events {
+            ChannelEvent::Message(message) => self.paxos.handle_incoming(message),
+            ChannelEvent::Lost(peer) => self.paxos.reconnected(peer),
         }
     }
 }
 
-/// What a message is called in the trace, and whether it answers another one.
-fn class(message: &Message<Proposed>) -> (MessageKind, bool) {
+/// Returns the trace kind of `message` and whether it is a response.
+fn classify(message: &Message<Proposal>) -> (MessageKind, bool) {
     match message {
         Message::BLE(message) => match message.msg {
             HeartbeatMsg::Request(_) => (MessageKind::Heartbeat, false),
@@ -168,11 +172,11 @@ fn class(message: &Message<Proposed>) -> (MessageKind, bool) {
     }
 }
 
-impl Engine for Driver {
-    fn arrived(&mut self, arrival: Arrival) {
-        // A message without a reply is sent again by its line.
-        if let Arrival::Message { from, bytes } = arrival {
-            self.lines.read(from, &bytes).into_iter().for_each(|came| self.came(came));
+impl EngineDriver for OmniPaxosDriver {
+    fn handle_input(&mut self, input: NetworkInput) {
+        // Ignore call completions: the channel resends unacknowledged messages.
+        if let NetworkInput::Message { from, bytes } = input {
+            self.channels.receive_frame(from, &bytes).into_iter().for_each(|event| self.event(event));
         }
     }
 
@@ -180,48 +184,48 @@ impl Engine for Driver {
         self.paxos.tick();
     }
 
-    fn ask(&mut self, asked: Asked) {
-        // omnipaxos would forward it; but then this node could not say whether it was refused.
-        if !self.leads() {
-            return asked.refuse(self.hint());
+    fn handle_request(&mut self, request: ClientRequest) {
+        // OmniPaxos would forward the command, but this node could then not tell whether it was rejected.
+        if !self.is_leader() {
+            return request.reject(self.leader_hint());
         }
-        match self.paxos.append(Proposed(asked.command)) {
-            Ok(()) => self.pending.proposed(asked),
-            Err(_) => asked.refuse(self.hint()),
+        match self.paxos.append(Proposal(request.command)) {
+            Ok(()) => self.pending.insert(request),
+            Err(_) => request.reject(self.leader_hint()),
         }
     }
 
-    async fn settle(&mut self, mailroom: &Rc<Mailroom>, batch: &mut Batch) -> io::Result<()> {
+    async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
-        // What a message says must be durable before it is sent, and so must a leader's own share of a decision.
-        if self.log.is_ahead.take() {
+        // State must be durable before a message refers to it, and before a leader counts itself towards a decision.
+        if self.log.needs_flush.take() {
             self.log.queue.flushed().await?;
         }
-        self.took_part();
+        self.record_ballot_and_role();
         let now_ns = self.host.now_ns();
-        let (overdue, given_up) = self.lines.overdue(now_ns);
-        given_up.into_iter().for_each(|peer| self.paxos.reconnected(u64::from(peer.0)));
+        let (overdue, reset_peers) = self.channels.poll_timeouts(now_ns);
+        reset_peers.into_iter().for_each(|peer| self.paxos.reconnected(u64::from(peer.0)));
         for (to, bytes) in overdue {
-            batch.send(mailroom, Post { to, kind: MessageKind::Other, is_answer: false, bytes });
+            batch.send(mailbox, OutgoingMessage { to, kind: MessageKind::Other, is_response: false, bytes });
         }
         for message in messages {
-            let (to, (kind, is_answer)) = (HostId(message.get_receiver() as u16), class(&message));
-            let bytes = self.lines.write(to, message, now_ns);
-            batch.send(mailroom, Post { to, kind, is_answer, bytes });
+            let (to, (kind, is_response)) = (HostId(message.get_receiver() as u16), classify(&message));
+            let bytes = self.channels.encode_frame(to, message, now_ns);
+            batch.send(mailbox, OutgoingMessage { to, kind, is_response, bytes });
         }
         self.apply();
         Ok(())
     }
 
-    fn answer(&mut self) {
+    fn respond_to_clients(&mut self) {
         let term = u64::from(self.promised.n);
-        for (command, applied) in std::mem::take(&mut self.done) {
-            self.pending.applied(&self.host, &command, applied, term);
+        for (command, applied) in std::mem::take(&mut self.completed) {
+            self.pending.complete(&self.host, &command, applied, term);
         }
-        if !self.leads() {
-            // Another leader may still get them decided.
-            self.pending.abandon(Asked::leave_open);
+        if !self.is_leader() {
+            // Another leader may still decide these commands.
+            self.pending.abandon(ClientRequest::respond_indeterminate);
         }
     }
 }

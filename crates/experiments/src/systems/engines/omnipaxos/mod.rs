@@ -1,83 +1,84 @@
-//! omnipaxos: Sequence Paxos, whose leader is chosen by ballots among the nodes that hear from a majority. No Raft.
+//! The store on OmniPaxos: Sequence Paxos with ballot leader election among the nodes that are connected to a majority.
 //!
-//! Reads go through the log, like writes. The members are fixed: omnipaxos changes them by ending a log and beginning
-//! another one, with a cluster of its own. It draws nothing and reads no clock.
+//! Reads go through the log, like writes. Membership is fixed, because OmniPaxos reconfigures by ending one log and
+//! starting another with a new cluster. The engine uses neither randomness nor a clock.
 //!
-//! Its ballots are recorded as votes and terms. A log entry belongs to no leader here, since a later ballot may propose
-//! it anew, so appends are not recorded, and the checks that read those do not apply. How far a node knows its log to be
-//! decided, and what it applies, is recorded as everywhere.
+//! Ballots are recorded as votes and terms. An entry does not belong to one leader, since a later ballot may propose it
+//! again, so appends are not recorded and the checks that need them do not apply. The decided index and applied entries
+//! are recorded as usual.
 //!
-//! * `driver`: it as the engine of a node. `state`: what is on disk. `lines`: ordered delivery over frames.
+//! * `driver`: adapts OmniPaxos to the node's event loop.
+//! * `state`: the persistent state.
+//! * `ordered_channel`: reliable, ordered delivery over unreliable frames.
 
 mod driver;
-mod lines;
+mod ordered_channel;
 mod state;
 
-use crate::systems::engines::cluster::Nodes;
-use driver::Driver;
+use crate::systems::engines::cluster::ClusterNodes;
+use driver::OmniPaxosDriver;
 use schism::host::Host;
 use schism::kv::{Key, Value};
-use schism::systems::{Capabilities, Cluster, Deployment, Process};
+use schism::systems::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use schism::trace::HostId;
 use state::OmniPaxos;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Ticks of omnipaxos between two heartbeats of the scenario.
+/// The number of OmniPaxos ticks per heartbeat interval of the scenario.
 const TICKS_PER_HEARTBEAT: u32 = 10;
 
-/// What all nodes of a cluster share.
-pub(crate) struct Setup {
+/// The configuration shared by all nodes of an OmniPaxos cluster.
+pub(crate) struct OmniPaxosNodeConfig {
     nodes: Vec<HostId>,
     tick: Duration,
-    /// Ticks of a round of leader election. A leader that is silent for one is replaced in the next.
-    election: u64,
-    /// Ticks after which a prepare or a promise is sent again.
-    resend: u64,
-    /// How long a call waits for its reply.
-    deadline: Duration,
+    /// The length of an election round. A leader that is silent for one round is replaced in the next.
+    election_ticks: u64,
+    /// The delay before a prepare or promise is resent.
+    resend_ticks: u64,
+    call_timeout: Duration,
 }
 
-/// A cluster of omnipaxos nodes.
+/// A cluster of OmniPaxos nodes.
 pub(crate) struct OmniPaxosCluster {
-    setup: Rc<Setup>,
-    nodes: Nodes<OmniPaxos>,
+    config: Rc<OmniPaxosNodeConfig>,
+    nodes: ClusterNodes<OmniPaxos>,
 }
 
 impl OmniPaxosCluster {
-    /// A fresh cluster with all nodes of `deployment`.
+    /// Creates a cluster of all nodes in `deployment`.
     pub(crate) fn new(deployment: &Deployment) -> OmniPaxosCluster {
         let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as u64;
-        let setup = Setup {
+        let config = OmniPaxosNodeConfig {
             nodes: deployment.nodes().collect(),
             tick,
-            // Two rounds replace a leader: together they last as long as Raft's time-outs do.
-            election: ticks(deployment.election.0) / 2,
-            resend: 2 * u64::from(TICKS_PER_HEARTBEAT),
-            deadline: deployment.election.0,
+            // Replacing a leader takes two rounds, which together match Raft's election timeout.
+            election_ticks: ticks(deployment.election.0) / 2,
+            resend_ticks: 2 * u64::from(TICKS_PER_HEARTBEAT),
+            call_timeout: deployment.election.0,
         };
-        OmniPaxosCluster { setup: Rc::new(setup), nodes: Nodes::new(deployment) }
+        OmniPaxosCluster { config: Rc::new(config), nodes: ClusterNodes::new(deployment) }
     }
 }
 
 impl Cluster for OmniPaxosCluster {
-    fn process(&self, host: Host) -> Process {
-        let setup = self.setup.clone();
-        let pace = (setup.tick, setup.deadline);
-        self.nodes.process(host, pace, move |host, latest| Driver::start(&setup, host, latest))
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let config = self.config.clone();
+        let timing = (config.tick, config.call_timeout);
+        self.nodes.process(host, timing, move |host, slot| OmniPaxosDriver::start(&config, host, slot))
     }
 
     fn replicates_log(&self) -> bool {
         true
     }
 
-    fn capabilities(&self) -> Capabilities {
-        Capabilities { members: false, ..Capabilities::ALL }
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities { members: false, ..SystemCapabilities::ALL }
     }
 
-    fn state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.nodes.values(node))
     }
 }

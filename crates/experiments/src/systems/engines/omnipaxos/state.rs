@@ -1,10 +1,10 @@
-//! A node's state on disk, as omnipaxos calls its parts, and as its `Storage` reads and writes it.
+//! The persistent state of an OmniPaxos node and its `Storage` implementation.
 
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 use schism::host::lock;
 use schism::kv::Command;
-use schism::systems::storage::durable::{self, Engine, Payload};
+use schism::systems::storage::durable::{self, EngineTypes, LogPayload};
 use schism::systems::storage::write_queue::WriteQueue;
 use schism::trace::{HostId, LogPosition};
 use serde::{Deserialize, Serialize};
@@ -12,103 +12,103 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-/// omnipaxos, by its types.
+/// The marker type that defines OmniPaxos's storage types.
 #[derive(Debug, Clone)]
 pub(crate) struct OmniPaxos;
 
-/// What a node's disk holds beside the state machine.
-pub(crate) type Disk = durable::Disk<OmniPaxos>;
+/// The persistent state other than the state machine.
+pub(crate) type Disk = durable::DurableLog<OmniPaxos>;
 /// The state machine.
-pub(crate) type Machine = durable::Machine<OmniPaxos>;
-/// A change of either.
-pub(crate) type Change = durable::Change<OmniPaxos>;
-/// What applying entries changed.
-pub(crate) type Effects = durable::Effects<OmniPaxos>;
+pub(crate) type Machine = durable::AppliedState<OmniPaxos>;
+/// A change to the persistent state.
+pub(crate) type Change = durable::StateChange<OmniPaxos>;
+/// The changes made by applying entries.
+pub(crate) type Effects = durable::ApplyEffects<OmniPaxos>;
 
-/// The ballots that a node must remember.
+/// The ballots that a node must persist.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Ballots {
-    /// It takes part in none lower than this one.
+    /// The node does not take part in any ballot lower than this one.
     pub promised: Ballot,
-    /// The one in which it accepted entries last.
+    /// The ballot in which the node last accepted entries.
     pub accepted: Option<Ballot>,
 }
 
-/// An entry. Paxos may propose one anew under a later ballot, so it belongs to no leader.
+/// A log entry. It records no leader, because Paxos may propose it again in a later ballot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Logged {
-    /// Its index, from 1.
+pub(crate) struct PaxosEntry {
+    /// The log index, starting at 1.
     pub index: u64,
     /// The client's command.
     pub command: Command,
 }
 
-/// A client's command, as omnipaxos replicates it.
+/// A client command, as replicated by OmniPaxos.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Proposed(pub Command);
+pub(crate) struct Proposal(pub Command);
 
-/// An index as the trace has it.
+/// Converts a log index to a trace position.
 pub(crate) fn position(index: u64) -> LogPosition {
     LogPosition { term: 0, leader: HostId(0), index }
 }
 
-/// omnipaxos makes a snapshot from entries alone, without the state before them. That cannot express a compare-and-set,
-/// so there are none here, and logs are kept whole.
-impl Entry for Proposed {
+/// OmniPaxos builds snapshots from entries alone, without the preceding state. That cannot express a compare-and-set,
+/// so snapshots are disabled and the log is never compacted.
+impl Entry for Proposal {
     type Snapshot = NoSnapshot;
 }
 
-impl Engine for OmniPaxos {
+impl EngineTypes for OmniPaxos {
     const FORMAT: &'static str = "schism omnipaxos storage 1";
     type Vote = Ballots;
     type Position = LogPosition;
     type Members = ();
-    type Entry = Logged;
+    type Entry = PaxosEntry;
     type SnapshotMeta = ();
 
     fn index(position: &LogPosition) -> u64 {
         position.index
     }
 
-    fn position(entry: &Logged) -> LogPosition {
+    fn position(entry: &PaxosEntry) -> LogPosition {
         position(entry.index)
     }
 
-    fn traced(position: &LogPosition) -> LogPosition {
+    fn trace_position(position: &LogPosition) -> LogPosition {
         *position
     }
 
-    fn voted(vote: &Ballots) -> (u64, HostId) {
+    fn term_and_candidate(vote: &Ballots) -> (u64, HostId) {
         (u64::from(vote.promised.n), HostId(vote.promised.pid as u16))
     }
 
-    fn payload(entry: Logged) -> Payload<OmniPaxos> {
-        Payload::Command(entry.command)
+    fn payload(entry: PaxosEntry) -> LogPayload<OmniPaxos> {
+        LogPayload::Command(entry.command)
     }
 
-    fn meta(_: Option<LogPosition>, (): &()) {}
+    fn snapshot_meta(_: Option<LogPosition>, (): &()) {}
 }
 
-/// omnipaxos's storage: changes are in memory at once and queued for the disk. A node says nothing before they are
-/// durable.
+/// The storage backend for OmniPaxos. Changes apply to memory immediately and are queued for the disk. The node sends
+/// no message until they are durable.
 #[derive(Clone)]
-pub(crate) struct Log {
-    /// What the disk holds, or will.
+pub(crate) struct PaxosStorage {
+    /// The persistent state, including queued changes.
     pub disk: Arc<Mutex<Disk>>,
-    /// The way there.
+    /// The queue of changes to write.
     pub queue: WriteQueue<Change>,
-    /// Whether a ballot or an entry is on its way there.
-    pub is_ahead: Rc<Cell<bool>>,
+    /// Whether a ballot or entry is queued but not yet durable.
+    pub needs_flush: Rc<Cell<bool>>,
 }
 
-impl Log {
-    fn vote(&self, change: impl FnOnce(&mut Ballots)) {
+impl PaxosStorage {
+    fn update_ballots(&self, change: impl FnOnce(&mut Ballots)) {
         let mut disk = lock(&self.disk);
         let mut ballots = disk.vote.unwrap_or_default();
         change(&mut ballots);
         disk.vote = Some(ballots);
-        self.queue.change(Change::Vote(ballots));
-        self.is_ahead.set(true);
+        self.queue.push(Change::Vote(ballots));
+        self.needs_flush.set(true);
     }
 
     fn len(&self) -> usize {
@@ -116,9 +116,9 @@ impl Log {
     }
 }
 
-impl Storage<Proposed> for Log {
-    fn write_atomically(&mut self, ops: Vec<StorageOp<Proposed>>) -> StorageResult<()> {
-        // All of them are queued before anything else runs, so one commit has them all.
+impl Storage<Proposal> for PaxosStorage {
+    fn write_atomically(&mut self, ops: Vec<StorageOp<Proposal>>) -> StorageResult<()> {
+        // All operations are queued before another task runs, so they are committed together.
         for op in ops {
             match op {
                 StorageOp::AppendEntry(entry) => self.append_entry(entry)?,
@@ -136,36 +136,36 @@ impl Storage<Proposed> for Log {
         Ok(())
     }
 
-    fn append_entry(&mut self, entry: Proposed) -> StorageResult<()> {
+    fn append_entry(&mut self, entry: Proposal) -> StorageResult<()> {
         self.append_entries(vec![entry])
     }
 
-    fn append_entries(&mut self, entries: Vec<Proposed>) -> StorageResult<()> {
+    fn append_entries(&mut self, entries: Vec<Proposal>) -> StorageResult<()> {
         let first = self.len() as u64 + 1;
-        let entries: Vec<Logged> =
-            (first..).zip(entries).map(|(index, Proposed(command))| Logged { index, command }).collect();
+        let entries: Vec<PaxosEntry> =
+            (first..).zip(entries).map(|(index, Proposal(command))| PaxosEntry { index, command }).collect();
         lock(&self.disk).log.extend(entries.iter().map(|entry| (entry.index, *entry)));
-        self.queue.change(Change::Append(entries));
-        self.is_ahead.set(true);
+        self.queue.push(Change::Append(entries));
+        self.needs_flush.set(true);
         Ok(())
     }
 
-    fn append_on_prefix(&mut self, from_idx: usize, entries: Vec<Proposed>) -> StorageResult<()> {
+    fn append_on_prefix(&mut self, from_idx: usize, entries: Vec<Proposal>) -> StorageResult<()> {
         let first = from_idx as u64 + 1;
         lock(&self.disk).log.split_off(&first);
-        self.queue.change(Change::Truncate(first));
+        self.queue.push(Change::Truncate(first));
         self.append_entries(entries)
     }
 
     fn set_promise(&mut self, n_prom: Ballot) -> StorageResult<()> {
-        self.vote(|ballots| ballots.promised = n_prom);
+        self.update_ballots(|ballots| ballots.promised = n_prom);
         Ok(())
     }
 
     fn set_decided_idx(&mut self, ld: usize) -> StorageResult<()> {
         let decided = Some(position(ld as u64));
         lock(&self.disk).committed = decided;
-        self.queue.change(Change::Committed(decided));
+        self.queue.push(Change::Committed(decided));
         Ok(())
     }
 
@@ -174,7 +174,7 @@ impl Storage<Proposed> for Log {
     }
 
     fn set_accepted_round(&mut self, na: Ballot) -> StorageResult<()> {
-        self.vote(|ballots| ballots.accepted = Some(na));
+        self.update_ballots(|ballots| ballots.accepted = Some(na));
         Ok(())
     }
 
@@ -182,19 +182,19 @@ impl Storage<Proposed> for Log {
         Ok(lock(&self.disk).vote.and_then(|ballots| ballots.accepted))
     }
 
-    fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Proposed>> {
+    fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Proposal>> {
         if to > self.len() || from > to {
             return Ok(Vec::new());
         }
         let disk = lock(&self.disk);
-        Ok(disk.log.range(from as u64 + 1..to as u64 + 1).map(|(_, entry)| Proposed(entry.command)).collect())
+        Ok(disk.log.range(from as u64 + 1..to as u64 + 1).map(|(_, entry)| Proposal(entry.command)).collect())
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {
         Ok(self.len())
     }
 
-    fn get_suffix(&self, from: usize) -> StorageResult<Vec<Proposed>> {
+    fn get_suffix(&self, from: usize) -> StorageResult<Vec<Proposal>> {
         self.get_entries(from, self.len())
     }
 
@@ -205,7 +205,7 @@ impl Storage<Proposed> for Log {
     fn set_stopsign(&mut self, stop: Option<StopSign>) -> StorageResult<()> {
         match stop {
             None => Ok(()),
-            Some(_) => Err("the members of this cluster are fixed".into()),
+            Some(_) => Err("membership changes are not supported".into()),
         }
     }
 
@@ -214,11 +214,11 @@ impl Storage<Proposed> for Log {
     }
 
     fn trim(&mut self, _: usize) -> StorageResult<()> {
-        Err("this log is kept whole".into())
+        Err("log compaction is not supported".into())
     }
 
     fn set_compacted_idx(&mut self, _: usize) -> StorageResult<()> {
-        Err("this log is kept whole".into())
+        Err("log compaction is not supported".into())
     }
 
     fn get_compacted_idx(&self) -> StorageResult<usize> {
@@ -226,7 +226,7 @@ impl Storage<Proposed> for Log {
     }
 
     fn set_snapshot(&mut self, _: Option<NoSnapshot>) -> StorageResult<()> {
-        Err("this log is kept whole".into())
+        Err("snapshots are not supported".into())
     }
 
     fn get_snapshot(&self) -> StorageResult<Option<NoSnapshot>> {

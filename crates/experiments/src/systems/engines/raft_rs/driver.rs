@@ -1,19 +1,19 @@
-//! raft-rs as the engine of a node: how it starts from a disk, and what its clients wait for.
+//! Adapts raft-rs to the node's event loop: starts it from disk and tracks client requests.
 
-use super::Setup;
-use super::members::Changing;
-use super::replica::{Done, Replica};
-use super::state::{Change, Disk, Effects, Machine, RaftRs, Shared};
-use crate::systems::engines::cluster::Latest;
-use crate::systems::engines::mailroom::{Arrival, Batch, Mailroom};
-use crate::systems::engines::node::Engine;
-use crate::systems::engines::pending::{Asked, Pending, ReplyTo, acknowledge};
-use crate::systems::rules::Reads;
+use super::RaftRsNodeConfig;
+use super::members::MembershipChanges;
+use super::replica::{Completion, Replica};
+use super::state::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
+use crate::systems::engines::cluster::StateMachineSlot;
+use crate::systems::engines::mailbox::{Mailbox, NetworkInput, ResponseBatch};
+use crate::systems::engines::node::EngineDriver;
+use crate::systems::engines::pending::{ClientRequest, PendingProposals, ResponseSender, acknowledge};
+use crate::systems::hooks::ReadMode;
 use schism::host::Host;
 use schism::kv::{Op, Response};
-use schism::systems::message::encode;
+use schism::systems::codec::encode;
+use schism::systems::storage::durability_probe::durability_probe;
 use schism::systems::storage::layout;
-use schism::systems::storage::survey::survey;
 use schism::systems::storage::write_queue::WriteQueue;
 use schism::trace::{HostSet, MessageKind};
 use std::collections::BTreeMap;
@@ -22,101 +22,108 @@ use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-/// The reads that wait: to be given to raft-rs, for a majority to confirm that this node leads, and for the state to
-/// reach what was committed then.
+/// Pending reads, by stage: not yet passed to raft-rs, awaiting confirmation by a majority, and waiting for the read
+/// index to be applied.
 #[derive(Default)]
-struct Reading {
-    last: u64,
-    new: Vec<Asked>,
-    unconfirmed: BTreeMap<u64, Asked>,
-    confirmed: Vec<(u64, Asked)>,
+struct PendingReads {
+    last_id: u64,
+    new: Vec<ClientRequest>,
+    unconfirmed: BTreeMap<u64, ClientRequest>,
+    confirmed: Vec<(u64, ClientRequest)>,
 }
 
-impl Reading {
-    fn take(&mut self) -> Vec<Asked> {
+impl PendingReads {
+    fn take_all(&mut self) -> Vec<ClientRequest> {
         let mut all = std::mem::take(&mut self.new);
         all.extend(std::mem::take(&mut self.unconfirmed).into_values());
-        all.extend(std::mem::take(&mut self.confirmed).into_iter().map(|(_, asked)| asked));
+        all.extend(std::mem::take(&mut self.confirmed).into_iter().map(|(_, request)| request));
         all
     }
 }
 
-/// raft-rs between its inputs and its outputs.
-pub(crate) struct Driver {
+/// The driver for one raft-rs process.
+pub(crate) struct RaftRsDriver {
     host: Host,
-    setup: Rc<Setup>,
+    config: Rc<RaftRsNodeConfig>,
     replica: Replica,
-    pending: Pending,
-    reads: Reading,
-    changing: Changing,
-    done: Vec<Done>,
+    pending: PendingProposals,
+    reads: PendingReads,
+    membership_changes: MembershipChanges,
+    completed: Vec<Completion>,
 }
 
-impl Driver {
-    /// raft-rs on what a node's disk holds.
+impl RaftRsDriver {
+    /// Starts raft-rs from the state on the node's disk.
     ///
     /// # Errors
-    /// When the storage cannot be read, or raft-rs does not start on it.
-    pub(crate) fn start(setup: &Rc<Setup>, host: &Host, latest: &Latest<RaftRs>) -> Result<Driver, Box<dyn Error>> {
-        let database = (setup.rules.node.open)(host)?;
+    /// Returns an error if the storage cannot be read or raft-rs rejects the stored state.
+    pub(crate) fn start(
+        config: &Rc<RaftRsNodeConfig>,
+        host: &Host,
+        slot: &StateMachineSlot<RaftRs>,
+    ) -> Result<RaftRsDriver, Box<dyn Error>> {
+        let database = (config.hooks.node.open)(host)?;
         let (disk, mut machine): (Disk, Machine) = layout::load(&database)?;
-        let disk = (setup.rules.node.remember)(disk);
+        let disk = (config.hooks.node.recover)(disk);
         let queue = WriteQueue::new(host.clone(), database, layout::write)
-            .on_failure(setup.rules.node.failures)
-            .surveyed(survey(host));
+            .with_failure_policy(config.hooks.node.failures)
+            .with_probe(durability_probe(host));
         if machine.membership.voters.is_empty() {
-            machine.membership = setup.founders.clone();
-            queue.change(Change::Apply(Effects { membership: Some(setup.founders.clone()), ..Effects::default() }));
+            machine.membership = config.initial_members.clone();
+            queue.push(Change::Apply(Effects {
+                membership: Some(config.initial_members.clone()),
+                ..Effects::default()
+            }));
         }
         let (disk, machine) = (Arc::new(Mutex::new(disk)), Arc::new(Mutex::new(machine)));
-        let state = Shared { disk, machine, take: setup.rules.node.snapshot };
-        *latest.borrow_mut() = Some(state.machine.clone());
-        Ok(Driver {
+        let state = RaftRsStorage { disk, machine, build_snapshot: config.hooks.node.snapshot };
+        *slot.borrow_mut() = Some(state.machine.clone());
+        Ok(RaftRsDriver {
             host: host.clone(),
-            setup: setup.clone(),
-            replica: Replica::new(host, setup, state, queue)?,
-            pending: Pending::default(),
-            reads: Reading::default(),
-            changing: Changing::default(),
-            done: Vec::new(),
+            config: config.clone(),
+            replica: Replica::new(host, config, state, queue)?,
+            pending: PendingProposals::default(),
+            reads: PendingReads::default(),
+            membership_changes: MembershipChanges::default(),
+            completed: Vec::new(),
         })
     }
 
-    /// ReadIndex (Raft dissertation, section 6.4). A leader that has committed nothing in its term cannot do it yet, and
-    /// raft-rs then forgets the request, so it waits here.
+    /// Starts ReadIndex (Raft dissertation, section 6.4) for new reads. raft-rs drops the request until the leader has
+    /// committed an entry in its term, so reads stay queued until then.
     fn confirm_reads(&mut self) {
-        if self.reads.new.is_empty() || !self.replica.leads() || !self.replica.raw.raft.commit_to_current_term() {
+        if self.reads.new.is_empty() || !self.replica.is_leader() || !self.replica.raw.raft.commit_to_current_term() {
             return;
         }
-        for asked in std::mem::take(&mut self.reads.new) {
-            self.reads.last += 1;
-            self.replica.raw.read_index(encode(&self.reads.last));
-            self.reads.unconfirmed.insert(self.reads.last, asked);
+        for request in std::mem::take(&mut self.reads.new) {
+            self.reads.last_id += 1;
+            self.replica.raw.read_index(encode(&self.reads.last_id));
+            self.reads.unconfirmed.insert(self.reads.last_id, request);
         }
-        self.replica.stepped();
+        self.replica.after_step();
     }
 
     fn serve_reads(&mut self) {
-        let applied = self.replica.applied();
+        let applied = self.replica.applied_index();
         let confirmed = std::mem::take(&mut self.reads.confirmed);
         let (ready, waiting) = confirmed.into_iter().partition::<Vec<_>, _>(|(index, _)| *index <= applied);
         self.reads.confirmed = waiting;
-        ready.into_iter().for_each(|(_, asked)| self.answer_read(asked));
+        ready.into_iter().for_each(|(_, request)| self.respond_to_read(request));
     }
 
-    fn answer_read(&self, asked: Asked) {
-        let (value, term) = (self.replica.value(&asked.command), self.replica.raw.raft.term);
-        let reply = acknowledge(&self.host, &asked.command, Response::Value(value), term);
-        asked.answer(&reply);
+    fn respond_to_read(&self, request: ClientRequest) {
+        let (value, term) = (self.replica.read_value(&request.command), self.replica.raw.raft.term);
+        let reply = acknowledge(&self.host, &request.command, Response::Value(value), term);
+        request.respond(&reply);
     }
 }
 
-impl Engine for Driver {
-    fn arrived(&mut self, arrival: Arrival) {
-        match arrival {
-            Arrival::Message { bytes, .. } => self.replica.receive(&bytes),
-            Arrival::Called { peer, kind, is_answered } => {
-                self.replica.called(peer, kind == MessageKind::InstallSnapshot, is_answered);
+impl EngineDriver for RaftRsDriver {
+    fn handle_input(&mut self, input: NetworkInput) {
+        match input {
+            NetworkInput::Message { bytes, .. } => self.replica.receive(&bytes),
+            NetworkInput::CallCompleted { peer, kind, has_response } => {
+                self.replica.report_call_result(peer, kind == MessageKind::InstallSnapshot, has_response);
             }
         }
     }
@@ -125,51 +132,53 @@ impl Engine for Driver {
         self.replica.tick();
     }
 
-    fn ask(&mut self, asked: Asked) {
-        let is_read = matches!(asked.command.op, Op::Get { .. });
-        if !self.replica.leads() {
-            return asked.refuse(self.replica.hint());
+    fn handle_request(&mut self, request: ClientRequest) {
+        let is_read = matches!(request.command.op, Op::Get { .. });
+        if !self.replica.is_leader() {
+            return request.reject(self.replica.leader_hint());
         }
         if is_read {
-            return match self.setup.rules.node.reads {
-                Reads::Confirmed => self.reads.new.push(asked),
-                Reads::Believing => self.answer_read(asked),
+            return match self.config.hooks.node.read_mode {
+                ReadMode::ReadIndex => self.reads.new.push(request),
+                ReadMode::Unconfirmed => self.respond_to_read(request),
             };
         }
-        match self.replica.propose(&asked.command) {
-            Ok(()) => self.pending.proposed(asked),
-            // raft-rs has not appended it.
-            Err(_) => asked.refuse(self.replica.hint()),
+        match self.replica.propose(&request.command) {
+            Ok(()) => self.pending.insert(request),
+            // The entry was not appended, so the command cannot take effect.
+            Err(_) => request.reject(self.replica.leader_hint()),
         }
     }
 
-    fn change_members(&mut self, voters: HostSet, reply_to: ReplyTo) {
-        self.changing.begin(&mut self.replica, voters, reply_to);
+    fn change_members(&mut self, voters: HostSet, reply_to: ResponseSender) {
+        self.membership_changes.propose(&mut self.replica, voters, reply_to);
     }
 
-    async fn settle(&mut self, mailroom: &Rc<Mailroom>, batch: &mut Batch) -> io::Result<()> {
+    async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
         self.confirm_reads();
-        self.done = self.replica.settle(mailroom, batch).await?;
+        self.completed = self.replica.process_ready(mailbox, batch).await?;
         Ok(())
     }
 
-    fn answer(&mut self) {
-        for done in std::mem::take(&mut self.done) {
-            match done {
-                Done::Command(command, applied, term) => self.pending.applied(&self.host, &command, applied, term),
-                Done::Read(state) => {
-                    let asked = self.reads.unconfirmed.remove(&Replica::number(&state));
-                    self.reads.confirmed.extend(asked.map(|asked| (state.index, asked)));
+    fn respond_to_clients(&mut self) {
+        for completion in std::mem::take(&mut self.completed) {
+            match completion {
+                Completion::Command(command, applied, term) => {
+                    self.pending.complete(&self.host, &command, applied, term)
                 }
-                Done::Members(number) => self.changing.applied(&self.replica, number),
+                Completion::Read(state) => {
+                    let request = self.reads.unconfirmed.remove(&Replica::read_id(&state));
+                    self.reads.confirmed.extend(request.map(|request| (state.index, request)));
+                }
+                Completion::Members(id) => self.membership_changes.on_applied(&self.replica, id),
             }
         }
         self.serve_reads();
-        if !self.replica.leads() {
-            self.pending.abandon(self.setup.rules.deposed);
-            self.changing.abandon();
-            let hint = self.replica.hint();
-            self.reads.take().into_iter().for_each(|asked| asked.refuse(hint));
+        if !self.replica.is_leader() {
+            self.pending.abandon(self.config.hooks.on_deposed);
+            self.membership_changes.abandon();
+            let hint = self.replica.leader_hint();
+            self.reads.take_all().into_iter().for_each(|request| request.reject(hint));
         }
     }
 }

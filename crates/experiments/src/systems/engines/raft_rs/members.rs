@@ -1,49 +1,48 @@
-//! Changes of the members by joint consensus, as an administrator requests them. The leader leaves the joint
-//! configuration by itself.
+//! Membership changes by joint consensus. The leader leaves the joint configuration automatically.
 //!
-//! A node that comes back is a voter at once: raft-rs has learners, but no rule for when one is ready.
+//! A node that rejoins becomes a voter immediately: raft-rs supports learners but has no rule for promoting them.
 
 use super::observer::host_id;
 use super::replica::Replica;
-use crate::systems::engines::pending::ReplyTo;
+use crate::systems::engines::pending::ResponseSender;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
-use schism::systems::Reconfigured;
-use schism::systems::message::encode;
+use schism::systems::ReconfigureResult;
+use schism::systems::codec::encode;
 use schism::trace::HostSet;
 
-/// A change under way.
-struct Change {
-    number: u64,
+/// A membership change in progress.
+struct PendingChange {
+    id: u64,
     voters: HostSet,
     is_applied: bool,
-    reply_to: ReplyTo,
+    reply_to: ResponseSender,
 }
 
-/// The changes that this node has proposed and that have not taken effect.
+/// The membership changes that this node has proposed and that have not yet taken effect.
 #[derive(Default)]
-pub(crate) struct Changing {
-    last: u64,
-    under_way: Vec<Change>,
+pub(crate) struct MembershipChanges {
+    last_id: u64,
+    pending: Vec<PendingChange>,
 }
 
-impl Changing {
-    /// Proposes that these nodes vote, and no others. If they do already, that commits an entry all the same: a deposed
-    /// leader could not.
-    pub(crate) fn begin(&mut self, replica: &mut Replica, voters: HostSet, reply_to: ReplyTo) {
-        if !replica.leads() || replica.raw.raft.has_pending_conf() {
-            return reply(reply_to, Reconfigured::Refused { hint: replica.hint() });
+impl MembershipChanges {
+    /// Proposes `voters` as the new voter set. Commits an entry even if the set is unchanged, which proves that this
+    /// node is still leader.
+    pub(crate) fn propose(&mut self, replica: &mut Replica, voters: HostSet, reply_to: ResponseSender) {
+        if !replica.is_leader() || replica.raw.raft.has_pending_conf() {
+            return reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() });
         }
-        let mut present: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
-        present.sort_unstable();
-        // TiKV refuses to remove the leader, which raft-rs does not survive (see `Replica::join`). So does this node, and
-        // makes way for a successor.
+        let mut current: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
+        current.sort_unstable();
+        // Like TiKV, refuse to remove the leader, which raft-rs does not handle (see
+        // `Replica::apply_membership_change`). Transfer leadership instead.
         if !voters.contains(replica.host_id()) {
-            let successor = present.into_iter().find(|node| voters.contains(host_id(*node)));
+            let successor = current.into_iter().find(|node| voters.contains(host_id(*node)));
             successor.into_iter().for_each(|node| replica.raw.transfer_leader(node));
-            return reply(reply_to, Reconfigured::Refused { hint: successor.map(host_id) });
+            return reply(reply_to, ReconfigureResult::Refused { hint: successor.map(host_id) });
         }
-        self.last += 1;
-        let removed = present.into_iter().filter(|node| !voters.contains(host_id(*node)));
+        self.last_id += 1;
+        let removed = current.into_iter().filter(|node| !voters.contains(host_id(*node)));
         let added = voters.iter().map(|node| (u64::from(node.0), ConfChangeType::AddNode));
         let changes = added.chain(removed.map(|node| (node, ConfChangeType::RemoveNode)));
         let change = ConfChangeV2 {
@@ -52,39 +51,39 @@ impl Changing {
                 .map(|(node_id, change_type)| ConfChangeSingle { node_id, change_type, ..ConfChangeSingle::default() })
                 .collect::<Vec<_>>()
                 .into(),
-            context: encode(&self.last).into(),
+            context: encode(&self.last_id).into(),
             ..ConfChangeV2::default()
         };
         match replica.raw.propose_conf_change(Vec::new(), change) {
             Ok(()) => {
-                let number = self.last;
-                self.under_way.push(Change { number, voters, is_applied: false, reply_to });
+                let id = self.last_id;
+                self.pending.push(PendingChange { id, voters, is_applied: false, reply_to });
             }
-            Err(_) => reply(reply_to, Reconfigured::Refused { hint: replica.hint() }),
+            Err(_) => reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() }),
         }
     }
 
-    /// A change was applied; without a number, the joint configuration was left.
-    pub(crate) fn applied(&mut self, replica: &Replica, number: Option<u64>) {
-        for change in &mut self.under_way {
-            change.is_applied |= number == Some(change.number);
+    /// Handles an applied configuration entry. `id` is `None` for the entry that leaves the joint configuration.
+    pub(crate) fn on_applied(&mut self, replica: &Replica, id: Option<u64>) {
+        for change in &mut self.pending {
+            change.is_applied |= id == Some(change.id);
         }
         let conf = replica.raw.raft.prs().conf().to_conf_state();
         let is_joint = !conf.voters_outgoing.is_empty();
         let voters: HostSet = conf.voters.iter().map(|node| host_id(*node)).collect();
-        let in_force = |change: &mut Change| change.is_applied && !is_joint && change.voters == voters;
-        for change in self.under_way.extract_if(.., in_force) {
-            reply(change.reply_to, Reconfigured::Done);
+        let is_in_effect = |change: &mut PendingChange| change.is_applied && !is_joint && change.voters == voters;
+        for change in self.pending.extract_if(.., is_in_effect) {
+            reply(change.reply_to, ReconfigureResult::Done);
         }
     }
 
-    /// This node leads no more, and will not learn what comes of them.
+    /// Responds to all pending changes with an unknown outcome. Called when the node loses leadership.
     pub(crate) fn abandon(&mut self) {
-        self.under_way.drain(..).for_each(|change| reply(change.reply_to, Reconfigured::Unknown));
+        self.pending.drain(..).for_each(|change| reply(change.reply_to, ReconfigureResult::Unknown));
     }
 }
 
-fn reply(reply_to: ReplyTo, answer: Reconfigured) {
+fn reply(reply_to: ResponseSender, response: ReconfigureResult) {
     // The administrator may have stopped waiting.
-    let _ = reply_to.send(encode(&answer));
+    let _ = reply_to.send(encode(&response));
 }

@@ -1,116 +1,123 @@
-//! tikv's Raft: the crate `raft`, whose library is called raft-rs. It decides; the rest is a node's own affair.
+//! The store on raft-rs, TiKV's Raft implementation (the `raft` crate). The library provides only the consensus logic.
 //!
-//! Checked quorums and pre-votes are on, as TiKV has them. raft-rs draws election time-outs from a generator that no
-//! seed reaches: `replica` overrides each draw. Its hash maps have a fixed hasher, and time is what a node counts.
+//! CheckQuorum and PreVote are enabled, as in TiKV. raft-rs samples election timeouts from an unseeded generator, so
+//! `replica` overrides each sample. It is otherwise deterministic: its hash maps use a fixed hasher and it measures
+//! time in ticks.
 //!
-//! * `driver`: it as the engine of a node. `replica`: its ready loop. `state`: what is on disk.
-//! * `rules`: what a node does beside raft-rs. `planted`: the same with a bug.
-//! * `members`: the administrator's requests. `wire`: its messages as frames. `observer`: what the checks read.
+//! * `driver`: adapts raft-rs to the node's event loop.
+//! * `replica`: the `Ready` loop.
+//! * `state`: the persistent state.
+//! * `hooks`: the node behaviour that injected bugs override.
+//! * `injected`: the hooks for each injected bug.
+//! * `members`: membership changes.
+//! * `wire`: message encoding.
+//! * `observer`: trace events for the checkers.
 
 mod driver;
+mod hooks;
+mod injected;
 mod members;
 mod observer;
-mod planted;
 mod replica;
-mod rules;
 mod state;
 mod wire;
 
-use crate::systems::engines::cluster::Nodes;
-use crate::systems::planted::Bug;
-use driver::Driver;
-use rules::Rules;
+use crate::systems::engines::cluster::ClusterNodes;
+use crate::systems::injected::Bug;
+use driver::RaftRsDriver;
+use hooks::RaftRsHooks;
 use schism::host::Host;
 use schism::kv::{Key, Value};
 use schism::systems::protocol;
-use schism::systems::storage::durable::{LOGS_KEPT, LOGS_PER_SNAPSHOT};
-use schism::systems::{Cluster, Deployment, Process, Reconfiguration, Reconfiguring};
+use schism::systems::storage::durable::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
+use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
 use schism::trace::HostId;
 use state::{Members, RaftRs};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Ticks of raft-rs between two heartbeats.
+/// The number of raft-rs ticks per heartbeat interval.
 const TICKS_PER_HEARTBEAT: u32 = 10;
 
-/// What all nodes of a cluster share.
-pub(crate) struct Setup {
-    /// The members before any change.
-    founders: Members,
+/// The configuration shared by all nodes of a raft-rs cluster.
+pub(crate) struct RaftRsNodeConfig {
+    initial_members: Members,
     tick: Duration,
-    /// The interval of heartbeats, and the shortest and longest election time-out, in ticks.
-    heartbeat: usize,
-    election: (usize, usize),
-    /// How long a call waits for its reply.
-    deadline: Duration,
-    /// After how many entries it takes a snapshot.
+    /// The heartbeat interval, in ticks.
+    heartbeat_ticks: usize,
+    election_ticks: (usize, usize),
+    call_timeout: Duration,
+    /// The number of applied entries between snapshots.
     logs_per_snapshot: u64,
-    /// How many entries below it stay in the log.
+    /// The number of entries kept in the log behind a snapshot.
     logs_kept: u64,
-    rules: Rules,
+    hooks: RaftRsHooks,
 }
 
 /// A cluster of raft-rs nodes.
 pub(crate) struct RaftRsCluster {
-    setup: Rc<Setup>,
-    nodes: Nodes<RaftRs>,
+    config: Rc<RaftRsNodeConfig>,
+    nodes: ClusterNodes<RaftRs>,
 }
 
 impl RaftRsCluster {
-    /// A fresh cluster with all nodes of `deployment` as voters.
+    /// Creates a cluster in which every node of `deployment` is a voter.
     pub(crate) fn new(deployment: &Deployment) -> RaftRsCluster {
-        RaftRsCluster::with(deployment, Rules::default())
+        RaftRsCluster::with_hooks(deployment, RaftRsHooks::default())
     }
 
-    /// The same, but a process draws its election time-out once.
-    pub(crate) fn drawn_once(deployment: &Deployment) -> RaftRsCluster {
-        RaftRsCluster::with(deployment, Rules { draws_once: true, ..Rules::default() })
+    /// Creates a cluster in which each process chooses its election timeout only once.
+    pub(crate) fn with_fixed_election_timeout(deployment: &Deployment) -> RaftRsCluster {
+        RaftRsCluster::with_hooks(
+            deployment,
+            RaftRsHooks { has_fixed_election_timeout: true, ..RaftRsHooks::default() },
+        )
     }
 
-    /// The same, all of whose nodes have a bug.
+    /// Creates a cluster in which every node has `bug`.
     ///
     /// # Panics
-    /// For a bug that is not planted here.
-    pub(crate) fn bugged(deployment: &Deployment, bug: Bug) -> RaftRsCluster {
-        RaftRsCluster::with(deployment, planted::rules(bug))
+    /// Panics if `bug` has not been ported to raft-rs.
+    pub(crate) fn with_bug(deployment: &Deployment, bug: Bug) -> RaftRsCluster {
+        RaftRsCluster::with_hooks(deployment, injected::hooks_for(bug))
     }
 
-    fn with(deployment: &Deployment, rules: Rules) -> RaftRsCluster {
+    fn with_hooks(deployment: &Deployment, hooks: RaftRsHooks) -> RaftRsCluster {
         let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as usize;
-        let founders =
+        let initial_members =
             Members { voters: deployment.nodes().map(|node| u64::from(node.0)).collect(), ..Members::default() };
-        let setup = Setup {
-            founders,
+        let config = RaftRsNodeConfig {
+            initial_members,
             tick,
-            heartbeat: TICKS_PER_HEARTBEAT as usize,
-            election: (ticks(deployment.election.0), ticks(deployment.election.1)),
-            deadline: deployment.election.0,
+            heartbeat_ticks: TICKS_PER_HEARTBEAT as usize,
+            election_ticks: (ticks(deployment.election.0), ticks(deployment.election.1)),
+            call_timeout: deployment.election.0,
             logs_per_snapshot: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
-            logs_kept: deployment.kept_entries.unwrap_or(LOGS_KEPT),
-            rules,
+            logs_kept: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+            hooks,
         };
-        RaftRsCluster { setup: Rc::new(setup), nodes: Nodes::new(deployment) }
+        RaftRsCluster { config: Rc::new(config), nodes: ClusterNodes::new(deployment) }
     }
 }
 
 impl Cluster for RaftRsCluster {
-    fn process(&self, host: Host) -> Process {
-        let setup = self.setup.clone();
-        let pace = (setup.tick, setup.deadline);
-        self.nodes.process(host, pace, move |host, latest| Driver::start(&setup, host, latest))
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let config = self.config.clone();
+        let timing = (config.tick, config.call_timeout);
+        self.nodes.process(host, timing, move |host, slot| RaftRsDriver::start(&config, host, slot))
     }
 
     fn replicates_log(&self) -> bool {
         true
     }
 
-    fn state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.nodes.values(node))
     }
 
-    fn reconfigure<'a>(&'a self, request: Reconfiguration<'a>) -> Option<Reconfiguring<'a>> {
-        Some(protocol::reconfigure(request))
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        Some(protocol::send_reconfigure(request))
     }
 }

@@ -1,68 +1,75 @@
-//! raft-rs, what it keeps on disk, and its ready loop: persist, send, apply, in the order that its documentation asks
-//! for (`raft` 0.7, "Processing the Ready state").
+//! A raft-rs instance with its storage and `Ready` loop. State is persisted, sent and applied in the order required by
+//! the `raft` 0.7 documentation ("Processing the Ready State").
 
-use super::Setup;
+use super::RaftRsNodeConfig;
+use super::hooks::RaftRsHooks;
 use super::observer::{Observer, host_id};
-use super::rules::Rules;
-use super::state::{Change, Effects, Kind, Members, Meta, Shared, Stored, StoredSnapshot, Vote};
-use super::wire::{self, Leaders};
-use crate::systems::engines::mailroom::{Batch, Mailroom, Post};
+use super::state::{
+    Change, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
+};
+use super::wire::{self, LeadersByTerm};
+use crate::systems::engines::mailbox::{Mailbox, OutgoingMessage, ResponseBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, Snapshot};
 use raft::{Config, RawNode, ReadState, SnapshotStatus, StateRole};
 use schism::host::{Host, lock};
-use schism::kv::{Applied, Command, Value};
-use schism::systems::message::{decode, encode};
+use schism::kv::{ApplyResult, Command, Value};
+use schism::systems::codec::{decode, encode};
 use schism::systems::storage::write_queue::WriteQueue;
 use schism::trace::{HostId, LogPosition};
 use std::io;
 use std::rc::Rc;
 
-/// What the state machine has done, for those who wait for it.
-pub(crate) enum Done {
-    /// A command was applied, in this term.
-    Command(Command, Applied, u64),
-    /// A change of the members was applied, with the number that its proposer gave it.
+/// A result of the `Ready` loop that a request may be waiting for.
+pub(crate) enum Completion {
+    /// An applied command, with its result and term.
+    Command(Command, ApplyResult, u64),
+    /// An applied membership change, with the ID assigned by its proposer.
     Members(Option<u64>),
-    /// Reads are allowed once this index is applied.
+    /// A confirmed read, which may be served once its index is applied.
     Read(ReadState),
 }
 
-/// An engine with its state.
+/// A raft-rs instance and its storage.
 pub(crate) struct Replica {
     host: Host,
-    pub raw: RawNode<Shared>,
-    state: Shared,
+    pub raw: RawNode<RaftRsStorage>,
+    state: RaftRsStorage,
     queue: WriteQueue<Change>,
-    rules: Rules,
-    leaders: Leaders,
+    hooks: RaftRsHooks,
+    leaders: LeadersByTerm,
     observer: Observer,
-    /// Term, role and leader when the election time-out was drawn last, and the ticks drawn.
-    drawn: (Key, usize),
-    /// Shortest and longest election time-out, in ticks.
-    election: (usize, usize),
+    /// The term, role and leader for which the election timeout was last chosen, and that timeout in ticks.
+    election_timeout: (ElectionState, usize),
+    /// The minimum and maximum election timeout, in ticks.
+    election_ticks: (usize, usize),
     logs_per_snapshot: u64,
     logs_kept: u64,
-    done: Vec<Done>,
+    completed: Vec<Completion>,
 }
 
-/// What changes whenever raft-rs draws a new election time-out.
-type Key = (u64, StateRole, u64);
+/// The term, role and leader. raft-rs resets its election timeout whenever one of them changes.
+type ElectionState = (u64, StateRole, u64);
 
 impl Replica {
-    /// raft-rs on the state of a node.
+    /// Starts raft-rs on a node's recovered state.
     ///
     /// # Errors
-    /// When it does not start on that.
-    pub(crate) fn new(host: &Host, setup: &Setup, state: Shared, queue: WriteQueue<Change>) -> raft::Result<Replica> {
+    /// Returns an error if raft-rs rejects the configuration or the state.
+    pub(crate) fn new(
+        host: &Host,
+        node_config: &RaftRsNodeConfig,
+        state: RaftRsStorage,
+        queue: WriteQueue<Change>,
+    ) -> raft::Result<Replica> {
         let applied = lock(&state.machine).applied;
         let config = Config {
             id: u64::from(host.id().0),
             applied: applied.map_or(0, |at| at.index),
-            election_tick: setup.election.0,
-            min_election_tick: setup.election.0,
-            max_election_tick: setup.election.1,
-            heartbeat_tick: setup.heartbeat,
+            election_tick: node_config.election_ticks.0,
+            min_election_tick: node_config.election_ticks.0,
+            max_election_tick: node_config.election_ticks.1,
+            heartbeat_tick: node_config.heartbeat_ticks,
             max_size_per_msg: 1 << 20,
             check_quorum: true,
             pre_vote: true,
@@ -74,76 +81,80 @@ impl Replica {
             let disk = lock(&state.disk);
             let upto = disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);
             let known = disk.log.values().map(|entry| entry.at).chain(disk.purged).chain(upto).chain(applied);
-            (known.map(|at| (at.term, at.leader)).collect(), disk.last(), disk.vote.unwrap_or_default())
+            (known.map(|at| (at.term, at.leader)).collect(), disk.last_position(), disk.vote.unwrap_or_default())
         };
         let observer = Observer::new(host.clone(), vote.term, vote.candidate);
-        observer.found(&setup.founders, last, applied);
-        let drawn = ((u64::MAX, StateRole::Follower, 0), 0);
-        let (host, election, rules) = (host.clone(), setup.election, setup.rules);
+        observer.record_startup(&node_config.initial_members, last, applied);
+        let election_timeout = ((u64::MAX, StateRole::Follower, 0), 0);
+        let (host, election_ticks, hooks) = (host.clone(), node_config.election_ticks, node_config.hooks);
         let mut replica = Replica {
             host,
             raw,
             state,
             queue,
-            rules,
+            hooks,
             leaders,
             observer,
-            drawn,
-            election,
-            logs_per_snapshot: setup.logs_per_snapshot,
-            logs_kept: setup.logs_kept,
-            done: Vec::new(),
+            election_timeout,
+            election_ticks,
+            logs_per_snapshot: node_config.logs_per_snapshot,
+            logs_kept: node_config.logs_kept,
+            completed: Vec::new(),
         };
-        replica.stepped();
+        replica.after_step();
         Ok(replica)
     }
 
-    /// The host that it runs on.
+    /// Returns the ID of this node's host.
     pub(crate) fn host_id(&self) -> HostId {
         self.host.id()
     }
 
-    /// Whether this node leads.
-    pub(crate) fn leads(&self) -> bool {
+    /// Returns `true` if this node is leader.
+    pub(crate) fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
     }
 
-    /// Whom to ask instead of this node. One that was removed knows no leader: it may believe for ever in one that was
-    /// removed too.
-    pub(crate) fn hint(&self) -> Option<HostId> {
-        let (own, leader) = (self.raw.raft.id, self.raw.raft.leader_id);
-        let is_member = self.raw.raft.prs().get(own).is_some();
-        (is_member && leader != 0 && leader != own).then(|| host_id(leader))
+    /// Returns the node to which a rejected client should be redirected. A removed node returns `None`, because its
+    /// last known leader may also have been removed.
+    pub(crate) fn leader_hint(&self) -> Option<HostId> {
+        let (own_id, leader) = (self.raw.raft.id, self.raw.raft.leader_id);
+        let is_member = self.raw.raft.prs().get(own_id).is_some();
+        (is_member && leader != 0 && leader != own_id).then(|| host_id(leader))
     }
 
-    /// The index of the last entry applied.
-    pub(crate) fn applied(&self) -> u64 {
+    /// Returns the index of the last applied entry.
+    pub(crate) fn applied_index(&self) -> u64 {
         lock(&self.state.machine).applied.map_or(0, |at| at.index)
     }
 
-    /// A peer's message. raft-rs refuses those that make no sense any more.
+    /// Handles a message from a peer. raft-rs ignores obsolete messages.
     ///
     /// # Panics
-    /// If this node's disk has lost what the node had confirmed: raft-rs itself must not meet that.
+    /// Panics if the disk has lost entries that this node acknowledged, which raft-rs cannot handle.
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
-        if let Some(message) = wire::read(bytes, &mut self.leaders) {
+        if let Some(message) = wire::decode_message(bytes, &mut self.leaders) {
             let has_lost = message.commit > self.raw.raft.raft_log.last_index();
-            assert!(!has_lost || !wire::is_heartbeat(&message), "entry {} is committed, and lost here", message.commit);
+            assert!(
+                !has_lost || !wire::is_heartbeat(&message),
+                "committed entry {} is missing from the local log",
+                message.commit
+            );
             let _ = self.raw.step(message);
-            self.stepped();
+            self.after_step();
         }
     }
 
-    /// A tick has passed.
+    /// Advances the clock by one tick.
     pub(crate) fn tick(&mut self) {
         self.raw.tick();
-        self.stepped();
+        self.after_step();
     }
 
-    /// A call of a peer has ended.
-    pub(crate) fn called(&mut self, peer: HostId, is_snapshot: bool, is_answered: bool) {
+    /// Reports the result of a call to `peer` to raft-rs.
+    pub(crate) fn report_call_result(&mut self, peer: HostId, is_snapshot: bool, has_response: bool) {
         let peer = u64::from(peer.0);
-        match (is_snapshot, is_answered) {
+        match (is_snapshot, has_response) {
             (true, true) => self.raw.report_snapshot(peer, SnapshotStatus::Finish),
             (true, false) => self.raw.report_snapshot(peer, SnapshotStatus::Failure),
             (false, false) => self.raw.report_unreachable(peer),
@@ -151,132 +162,139 @@ impl Replica {
         }
     }
 
-    /// raft-rs draws an election time-out from a generator of its own whenever its term, its role or its leader
-    /// changes (`Raft::reset`). The draw of the host's stream takes its place. Comparing time-outs would not do: two
-    /// draws may be equal, and whether they are is up to the foreign generator.
-    pub(crate) fn stepped(&mut self) {
+    /// Overrides the election timeout and records the role. Must be called after every step of raft-rs.
+    ///
+    /// raft-rs samples a timeout from its own generator whenever the term, role or leader changes (`Raft::reset`). This
+    /// replaces it with a sample from the host's seeded stream. A reset cannot be detected by comparing timeouts,
+    /// because the unseeded generator may return the same value twice.
+    pub(crate) fn after_step(&mut self) {
         let raft = &mut self.raw.raft;
         let key = (raft.term, raft.state, raft.leader_id);
-        if key != self.drawn.0 {
-            let (least, most) = self.election;
-            let is_first = self.drawn.1 == 0;
-            self.drawn.0 = key;
-            if is_first || !self.rules.draws_once {
-                self.drawn.1 = least + self.host.random_below((most - least) as u64) as usize;
+        if key != self.election_timeout.0 {
+            let (min, max) = self.election_ticks;
+            let is_first = self.election_timeout.1 == 0;
+            self.election_timeout.0 = key;
+            if is_first || !self.hooks.has_fixed_election_timeout {
+                self.election_timeout.1 = min + self.host.random_below((max - min) as u64) as usize;
             }
         }
-        raft.set_randomized_election_timeout(self.drawn.1);
+        raft.set_randomized_election_timeout(self.election_timeout.1);
         if raft.state == StateRole::Leader {
             self.leaders.insert(raft.term, self.host.id());
         }
-        self.observer.role(raft.state, raft.term);
+        self.observer.record_role(raft.state, raft.term);
     }
 
-    /// Does all that raft-rs asks for, until it asks for nothing more.
+    /// Runs the `Ready` loop until raft-rs has no more work, and returns the completions.
     ///
     /// # Errors
-    /// When the disk refuses. The process must end then.
-    pub(crate) async fn settle(&mut self, mailroom: &Rc<Mailroom>, batch: &mut Batch) -> io::Result<Vec<Done>> {
+    /// Returns an error if a disk operation fails. The process must then exit.
+    pub(crate) async fn process_ready(
+        &mut self,
+        mailbox: &Rc<Mailbox>,
+        batch: &mut ResponseBatch,
+    ) -> io::Result<Vec<Completion>> {
         while self.raw.has_ready() {
             let mut ready = self.raw.ready();
-            self.post(ready.take_messages(), mailroom, batch);
-            self.done.extend(ready.take_read_states().into_iter().map(Done::Read));
+            self.send_messages(ready.take_messages(), mailbox, batch);
+            self.completed.extend(ready.take_read_states().into_iter().map(Completion::Read));
             if !ready.snapshot().is_empty() {
-                self.install(ready.snapshot()).await?;
+                self.install_snapshot(ready.snapshot()).await?;
             }
             let committed = ready.take_committed_entries();
             let (from, appended) = self.append(ready.take_entries());
-            let hard = ready.hs().map(|hard| (hard.term, hard.vote, hard.commit));
-            if let Some((term, candidate, _)) = hard {
-                self.change(Change::Vote(Vote { term, candidate }));
+            let hard_state = ready.hs().map(|hard_state| (hard_state.term, hard_state.vote, hard_state.commit));
+            if let Some((term, candidate, _)) = hard_state {
+                self.enqueue(Change::Vote(Vote { term, candidate }));
                 lock(&self.state.disk).vote = Some(Vote { term, candidate });
             }
-            // Before it is durable: a power loss may leave the new entries, which end what was there.
-            from.into_iter().for_each(|from| self.observer.truncated(from));
+            // Record the truncation before syncing: a power loss may keep the new entries, which replace the old ones.
+            from.into_iter().for_each(|from| self.observer.record_truncate(from));
             if ready.must_sync() {
                 self.sync().await?;
             }
-            self.observer.appended(&appended);
-            self.took_part(hard);
-            self.commit(hard.map(|(_, _, commit)| commit));
+            self.observer.record_append(&appended);
+            self.record_votes(hard_state);
+            self.commit(hard_state.map(|(_, _, commit)| commit));
             self.apply(committed);
-            self.post(ready.take_persisted_messages(), mailroom, batch);
+            self.send_messages(ready.take_persisted_messages(), mailbox, batch);
             let mut light = self.raw.advance_append(ready);
             self.commit(light.commit_index());
-            self.post(light.take_messages(), mailroom, batch);
+            self.send_messages(light.take_messages(), mailbox, batch);
             self.apply(light.take_committed_entries());
             self.raw.advance_apply();
-            self.stepped();
+            self.after_step();
             self.compact().await?;
         }
-        Ok(std::mem::take(&mut self.done))
+        Ok(std::mem::take(&mut self.completed))
     }
 
     /// Waits until all changes are durable.
     async fn sync(&self) -> io::Result<()> {
-        if self.rules.node.waits_for_disk {
+        if self.hooks.node.waits_for_disk {
             return self.queue.flushed().await;
         }
         self.queue.flush(|_| ());
         Ok(())
     }
 
-    fn change(&self, change: Change) {
-        self.queue.change(change);
+    fn enqueue(&self, change: Change) {
+        self.queue.push(change);
     }
 
-    fn post(&self, messages: Vec<Message>, mailroom: &Rc<Mailroom>, batch: &mut Batch) {
+    fn send_messages(&self, messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
         for message in messages {
-            let (kind, is_answer) = wire::class(&message);
-            let (to, bytes) = (host_id(message.to), wire::write(&message, &self.leaders));
-            batch.send(mailroom, Post { to, kind, is_answer, bytes });
+            let (kind, is_response) = wire::classify(&message);
+            let (to, bytes) = (host_id(message.to), wire::encode_message(&message, &self.leaders));
+            batch.send(mailbox, OutgoingMessage { to, kind, is_response, bytes });
         }
     }
 
-    /// Records the votes and leaders that this node knows, once they are durable.
-    fn took_part(&mut self, hard: Option<(u64, u64, u64)>) {
-        if let Some((term, candidate, _)) = hard.filter(|(_, candidate, _)| *candidate != 0) {
-            self.observer.vote(term, host_id(candidate), false);
+    /// Records the node's vote and known leader once they are durable.
+    fn record_votes(&mut self, hard_state: Option<(u64, u64, u64)>) {
+        if let Some((term, candidate, _)) = hard_state.filter(|(_, candidate, _)| *candidate != 0) {
+            self.observer.record_vote(term, host_id(candidate), false);
         }
         let raft = &self.raw.raft;
         if raft.leader_id != 0 {
-            self.observer.vote(raft.term, host_id(raft.leader_id), true);
+            self.observer.record_vote(raft.term, host_id(raft.leader_id), true);
         }
     }
 
-    /// Writes entries to the log, over what stands in their way.
-    fn append(&mut self, entries: Vec<Entry>) -> (Option<u64>, Vec<Stored>) {
-        let entries: Vec<Stored> = entries.into_iter().map(|entry| self.stored(entry)).collect();
+    /// Appends `entries`, replacing any conflicting suffix. Returns the truncation index, if any, and the stored
+    /// entries.
+    fn append(&mut self, entries: Vec<Entry>) -> (Option<u64>, Vec<StoredEntry>) {
+        let entries: Vec<StoredEntry> = entries.into_iter().map(|entry| self.to_stored_entry(entry)).collect();
         let Some(first) = entries.first().map(|entry| entry.at.index) else { return (None, entries) };
         let mut disk = lock(&self.state.disk);
         let conflict = disk.log.last_key_value().is_some_and(|(last, _)| *last >= first).then_some(first);
         if conflict.is_some() {
             disk.log.split_off(&first);
-            self.change(Change::Truncate(first));
+            self.enqueue(Change::Truncate(first));
         }
         disk.log.extend(entries.iter().map(|entry| (entry.at.index, entry.clone())));
-        self.change(Change::Append(entries.clone()));
+        self.enqueue(Change::Append(entries.clone()));
         (conflict, entries)
     }
 
-    fn stored(&self, entry: Entry) -> Stored {
+    fn to_stored_entry(&self, entry: Entry) -> StoredEntry {
         let leader = self.leaders.get(&entry.term).copied().unwrap_or(HostId(0));
         let at = LogPosition { term: entry.term, leader, index: entry.index };
         let kind = match entry.get_entry_type() {
-            EntryType::EntryNormal => Kind::Normal,
-            EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => Kind::Members,
+            EntryType::EntryNormal => EntryKind::Normal,
+            EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => EntryKind::Members,
         };
-        Stored { at, kind, data: entry.data.to_vec() }
+        StoredEntry { at, kind, data: entry.data.to_vec() }
     }
 
-    /// Saves and records that the log is committed up to this index. It need not be durable: a leader answers no read
-    /// before it has committed an entry of its own term.
+    /// Stores and records the commit index. It need not be durable, because a leader serves no read until it has
+    /// committed an entry in its own term.
     fn commit(&mut self, index: Option<u64>) {
         let mut disk = lock(&self.state.disk);
         let Some(upto) = index.and_then(|index| disk.log.get(&index)).map(|entry| entry.at) else { return };
         disk.committed = Some(upto);
-        self.change(Change::Committed(Some(upto)));
-        self.observer.committed(upto);
+        self.enqueue(Change::Committed(Some(upto)));
+        self.observer.record_commit(upto);
     }
 
     fn apply(&mut self, entries: Vec<Entry>) {
@@ -285,88 +303,88 @@ impl Replica {
         }
         let mut effects = Effects::default();
         for entry in entries {
-            let held = lock(&self.state.disk).log.get(&entry.index).cloned();
-            let stored = held.unwrap_or_else(|| self.stored(entry));
+            let logged = lock(&self.state.disk).log.get(&entry.index).cloned();
+            let stored = logged.unwrap_or_else(|| self.to_stored_entry(entry));
             let applied = {
                 let mut machine = lock(&self.state.machine);
-                stored.command().iter().for_each(|command| (self.rules.node.prepare)(&mut machine, command));
+                stored.command().iter().for_each(|command| (self.hooks.node.before_apply)(&mut machine, command));
                 machine.apply(stored.clone(), &mut effects)
             };
-            self.observer.applied(&stored, applied);
+            self.observer.record_apply(&stored, applied);
             if let (Some(command), Some(applied)) = (stored.command(), applied) {
-                self.done.push(Done::Command(command, applied, stored.at.term));
+                self.completed.push(Completion::Command(command, applied, stored.at.term));
             }
-            if stored.kind == Kind::Members {
-                self.join(&stored, &mut effects);
+            if stored.kind == EntryKind::Members {
+                self.apply_membership_change(&stored, &mut effects);
             }
         }
-        // Not awaited: if this is lost, the entries are applied again from the log.
-        self.change(Change::Apply(effects));
+        // Do not wait for this write: if it is lost, the entries are reapplied from the log.
+        self.enqueue(Change::Apply(effects));
     }
 
-    fn join(&mut self, entry: &Stored, effects: &mut Effects) {
+    fn apply_membership_change(&mut self, entry: &StoredEntry, effects: &mut Effects) {
         let change = ConfChangeV2::parse_from_bytes(&entry.data).unwrap_or_default();
-        // raft-rs refuses a change that its present configuration does not allow; then the members stay as they are.
+        // raft-rs rejects a change that is invalid in the current configuration. The membership then stays unchanged.
         if let Ok(conf) = self.raw.apply_conf_change(&change) {
             let members = Members::from(&conf);
-            let own = self.raw.raft.id;
-            // raft-rs leaves it to its caller that a removed leader steps down.
-            let is_removed = !members.voters.contains(&own) && !members.outgoing.contains(&own);
-            if self.leads() && is_removed {
+            let own_id = self.raw.raft.id;
+            // raft-rs leaves it to the application to make a removed leader step down.
+            let is_removed = !members.voters.contains(&own_id) && !members.outgoing.contains(&own_id);
+            if self.is_leader() && is_removed {
                 let term = self.raw.raft.term;
                 self.raw.raft.become_follower(term, raft::INVALID_ID);
-                self.stepped();
+                self.after_step();
             }
-            self.observer.members(entry.at, &members);
-            lock(&self.state.machine).join(members, effects);
+            self.observer.record_members(entry.at, &members);
+            lock(&self.state.machine).set_membership(members, effects);
         }
-        self.done.push(Done::Members(decode(&change.context)));
+        self.completed.push(Completion::Members(decode(&change.context)));
     }
 
-    /// Replaces the whole state by a peer's snapshot.
-    async fn install(&mut self, snapshot: &Snapshot) -> io::Result<()> {
+    /// Replaces the entire state with a snapshot from a peer.
+    async fn install_snapshot(&mut self, snapshot: &Snapshot) -> io::Result<()> {
         let stored = {
             let meta = snapshot.get_metadata();
             let leader = self.leaders.get(&meta.term).copied().unwrap_or(HostId(0));
             let upto = LogPosition { term: meta.term, leader, index: meta.index };
-            let meta = Meta { upto: Some(upto), members: meta.get_conf_state().into() };
+            let meta = SnapshotMetadata { upto: Some(upto), members: meta.get_conf_state().into() };
             StoredSnapshot { meta, data: snapshot.data.to_vec() }
         };
-        let machine = stored.machine().map_err(io::Error::other)?;
-        let upto = stored.meta.upto.expect("it was put there above");
-        let beyond = {
+        let machine = stored.decode_state().map_err(io::Error::other)?;
+        let upto = stored.meta.upto.expect("the snapshot position was set above");
+        let has_later_entries = {
             let mut disk = lock(&self.state.disk);
-            let beyond = disk.log.keys().next_back().is_some_and(|last| *last > upto.index);
+            let has_later_entries = disk.log.keys().next_back().is_some_and(|last| *last > upto.index);
             disk.log.clear();
             (disk.purged, disk.committed, disk.snapshot) = (Some(upto), Some(upto), Some(stored.clone()));
-            beyond
+            has_later_entries
         };
         *lock(&self.state.machine) = machine.clone();
-        self.change(Change::Truncate(upto.index + 1));
-        self.change(Change::Purge(upto));
-        self.change(Change::Committed(Some(upto)));
-        self.change(Change::Machine(Box::new(machine)));
-        self.change(Change::Snapshot(stored.clone()));
+        self.enqueue(Change::Truncate(upto.index + 1));
+        self.enqueue(Change::Purge(upto));
+        self.enqueue(Change::Committed(Some(upto)));
+        self.enqueue(Change::ReplaceState(Box::new(machine)));
+        self.enqueue(Change::Snapshot(stored.clone()));
         self.queue.flushed().await?;
-        if beyond {
-            self.observer.truncated(upto.index + 1);
+        if has_later_entries {
+            self.observer.record_truncate(upto.index + 1);
         }
-        self.observer.installed(Some(upto), &stored.data);
-        self.observer.purged(upto);
+        self.observer.record_snapshot_installed(Some(upto), &stored.data);
+        self.observer.record_purge(upto);
         Ok(())
     }
 
-    /// Builds a snapshot when enough was applied since the last one, and purges the log below it.
+    /// Builds a snapshot and purges the log if enough entries have been applied since the last snapshot.
     async fn compact(&mut self) -> io::Result<()> {
         let (covered, last) = {
             let disk = lock(&self.state.disk);
             let upto = disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);
             (upto.map_or(0, |upto| upto.index), disk.purged.map_or(0, |purged| purged.index))
         };
-        if self.applied() < covered + self.logs_per_snapshot {
+        if self.applied_index() < covered + self.logs_per_snapshot {
             return Ok(());
         }
-        let stored = (self.rules.node.snapshot)(&lock(&self.state.machine)).map_err(io::Error::other)?;
+        let stored = (self.hooks.node.snapshot)(&lock(&self.state.machine)).map_err(io::Error::other)?;
         let end = stored.meta.upto.map_or(0, |upto| upto.index).saturating_sub(self.logs_kept);
         let purged = {
             let mut disk = lock(&self.state.disk);
@@ -378,28 +396,31 @@ impl Replica {
             }
             purged
         };
-        self.change(Change::Snapshot(stored.clone()));
-        purged.into_iter().for_each(|purged| self.change(Change::Purge(purged)));
+        self.enqueue(Change::Snapshot(stored.clone()));
+        purged.into_iter().for_each(|purged| self.enqueue(Change::Purge(purged)));
         self.queue.flushed().await?;
-        self.observer.built(stored.meta.upto, &stored.data);
-        purged.into_iter().for_each(|purged| self.observer.purged(purged));
+        self.observer.record_snapshot_built(stored.meta.upto, &stored.data);
+        purged.into_iter().for_each(|purged| self.observer.record_purge(purged));
         Ok(())
     }
 
-    /// The value that a key has in the state applied here.
-    pub(crate) fn value(&self, command: &Command) -> Option<Value> {
+    /// Returns the locally applied value of the key of `command`.
+    pub(crate) fn read_value(&self, command: &Command) -> Option<Value> {
         lock(&self.state.machine).store.get(command.op.key())
     }
 
-    /// The command of a proposal, as raft-rs carries it.
+    /// Proposes `command`.
+    ///
+    /// # Errors
+    /// Returns an error if raft-rs drops the proposal.
     pub(crate) fn propose(&mut self, command: &Command) -> raft::Result<()> {
         let proposed = self.raw.propose(Vec::new(), encode(command));
-        self.stepped();
+        self.after_step();
         proposed
     }
 
-    /// The number of a read, as it was given to raft-rs.
-    pub(crate) fn number(read: &ReadState) -> u64 {
+    /// Returns the ID under which a read was passed to raft-rs.
+    pub(crate) fn read_id(read: &ReadState) -> u64 {
         decode(&read.request_ctx).unwrap_or(0)
     }
 }

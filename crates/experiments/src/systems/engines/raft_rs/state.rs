@@ -1,70 +1,70 @@
-//! A node's state on disk, as raft-rs calls its parts, and as its `Storage` reads it.
+//! The persistent state of a raft-rs node and its `Storage` implementation.
 
 use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use schism::host::lock;
 use schism::kv::Command;
-use schism::systems::message::decode;
-use schism::systems::storage::durable::{self, Engine, Payload};
+use schism::systems::codec::decode;
+use schism::systems::storage::durable::{self, EngineTypes, LogPayload};
 use schism::trace::{HostId, LogPosition};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
 
-/// raft-rs, by its types.
+/// The marker type that defines the storage types of raft-rs.
 #[derive(Debug, Clone)]
 pub(crate) struct RaftRs;
 
-/// What a node's disk holds beside the state machine.
-pub(crate) type Disk = durable::Disk<RaftRs>;
+/// The persistent state other than the state machine.
+pub(crate) type Disk = durable::DurableLog<RaftRs>;
 /// The state machine.
-pub(crate) type Machine = durable::Machine<RaftRs>;
-/// A change of either.
-pub(crate) type Change = durable::Change<RaftRs>;
-/// What applying entries changed.
-pub(crate) type Effects = durable::Effects<RaftRs>;
+pub(crate) type Machine = durable::AppliedState<RaftRs>;
+/// A change to the persistent state.
+pub(crate) type Change = durable::StateChange<RaftRs>;
+/// The changes made by applying entries.
+pub(crate) type Effects = durable::ApplyEffects<RaftRs>;
 /// A snapshot on disk.
 pub(crate) type StoredSnapshot = durable::StoredSnapshot<RaftRs>;
 
-/// The term, and the candidate that got this node's vote in it; 0 if none did.
+/// The current term and the vote cast in it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Vote {
-    /// `currentTerm`.
+    /// The current term (`currentTerm` in the Raft paper).
     pub term: u64,
-    /// `votedFor`.
+    /// The candidate that received the vote (`votedFor`), or 0 if there is none.
     pub candidate: u64,
 }
 
-/// What an entry is to raft-rs.
+/// The type of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Kind {
-    /// A client's command; a blank entry if it is empty.
+pub(crate) enum EntryKind {
+    /// A client command, or a no-op if the data is empty.
     Normal,
-    /// A change of the members.
+    /// A membership change.
     Members,
 }
 
-/// An entry. raft-rs has no leader in it; the position has, as the node knows who led in which term.
+/// A log entry as stored on disk. Unlike a raft-rs entry, it also identifies the leader of its term.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stored {
-    /// Where.
+pub(crate) struct StoredEntry {
+    /// The term, leader and index.
     pub at: LogPosition,
-    /// What it is.
-    pub kind: Kind,
-    /// What raft-rs carries for us.
+    /// The type of the entry.
+    pub kind: EntryKind,
+    /// The encoded command or membership change.
     pub data: Vec<u8>,
 }
 
-impl Stored {
-    /// The client's command that it carries.
+impl StoredEntry {
+    /// Returns the client command in this entry, if any.
     pub(crate) fn command(&self) -> Option<Command> {
-        (self.kind == Kind::Normal && !self.data.is_empty()).then(|| decode(&self.data)).flatten()
+        (self.kind == EntryKind::Normal && !self.data.is_empty()).then(|| decode(&self.data)).flatten()
     }
 
-    /// As raft-rs has it.
-    pub(crate) fn entry(&self) -> Entry {
+    /// Converts this entry to a raft-rs entry.
+    pub(crate) fn to_raft_entry(&self) -> Entry {
         let kind = match self.kind {
-            Kind::Normal => EntryType::EntryNormal,
-            Kind::Members => EntryType::EntryConfChangeV2,
+            EntryKind::Normal => EntryType::EntryNormal,
+            EntryKind::Members => EntryType::EntryConfChangeV2,
         };
         Entry {
             entry_type: kind,
@@ -76,18 +76,18 @@ impl Stored {
     }
 }
 
-/// The members of the cluster: `ConfState`, of which raft-rs makes no plain data.
+/// The cluster membership: a serializable equivalent of `ConfState`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Members {
-    /// The nodes that vote.
+    /// The voting members.
     pub voters: Vec<u64>,
-    /// The nodes that receive entries and do not vote.
+    /// The members that receive entries but do not vote.
     pub learners: Vec<u64>,
-    /// The voters of the configuration that a joint one leaves.
+    /// The voters of the old configuration during joint consensus.
     pub outgoing: Vec<u64>,
-    /// The voters that are to be learners once that is left.
+    /// The voters that become learners when joint consensus ends.
     pub learners_next: Vec<u64>,
-    /// Whether the leader leaves it by itself.
+    /// Whether the leader ends joint consensus automatically.
     pub auto_leave: bool,
 }
 
@@ -121,62 +121,63 @@ impl From<&Members> for ConfState {
     }
 }
 
-/// What a snapshot covers.
+/// The metadata of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Meta {
-    /// The last entry.
+pub(crate) struct SnapshotMetadata {
+    /// The position of the last included entry.
     pub upto: Option<LogPosition>,
-    /// The members as of it.
+    /// The membership at that entry.
     pub members: Members,
 }
 
-impl Engine for RaftRs {
+impl EngineTypes for RaftRs {
     const FORMAT: &'static str = "schism raft-rs storage 1";
     type Vote = Vote;
     type Position = LogPosition;
     type Members = Members;
-    type Entry = Stored;
-    type SnapshotMeta = Meta;
+    type Entry = StoredEntry;
+    type SnapshotMeta = SnapshotMetadata;
 
     fn index(position: &LogPosition) -> u64 {
         position.index
     }
 
-    fn position(entry: &Stored) -> LogPosition {
+    fn position(entry: &StoredEntry) -> LogPosition {
         entry.at
     }
 
-    fn traced(position: &LogPosition) -> LogPosition {
+    fn trace_position(position: &LogPosition) -> LogPosition {
         *position
     }
 
-    fn voted(vote: &Vote) -> (u64, HostId) {
+    fn term_and_candidate(vote: &Vote) -> (u64, HostId) {
         (vote.term, HostId(vote.candidate as u16))
     }
 
-    /// Of a change of members only raft-rs knows what comes of it: the node asks it and tells the state machine.
-    fn payload(entry: Stored) -> Payload<RaftRs> {
-        entry.command().map_or(Payload::Blank, Payload::Command)
+    /// Treats a membership change as a no-op. Only raft-rs can compute the new membership, so the replica applies it
+    /// separately.
+    fn payload(entry: StoredEntry) -> LogPayload<RaftRs> {
+        entry.command().map_or(LogPayload::Blank, LogPayload::Command)
     }
 
-    fn meta(applied: Option<LogPosition>, members: &Members) -> Meta {
-        Meta { upto: applied, members: members.clone() }
+    fn snapshot_meta(applied: Option<LogPosition>, members: &Members) -> SnapshotMetadata {
+        SnapshotMetadata { upto: applied, members: members.clone() }
     }
 }
 
-/// A node's state: what is on its disk, as it is in memory.
+/// The in-memory copy of a node's persistent state, shared with raft-rs.
 #[derive(Clone)]
-pub(crate) struct Shared {
-    /// The log, the vote, the snapshot.
+pub(crate) struct RaftRsStorage {
+    /// The log, vote and snapshot.
     pub disk: Arc<Mutex<Disk>>,
     /// The state machine.
     pub machine: Arc<Mutex<Machine>>,
-    /// Takes a snapshot of it.
-    pub take: fn(&Machine) -> Result<StoredSnapshot, postcard::Error>,
+    /// Builds a snapshot of the state machine.
+    pub build_snapshot: fn(&Machine) -> Result<StoredSnapshot, postcard::Error>,
 }
 
-/// A snapshot as raft-rs sends it.
-pub(crate) fn sent(stored: &StoredSnapshot) -> Snapshot {
+/// Converts a stored snapshot to a raft-rs snapshot.
+pub(crate) fn to_raft_snapshot(stored: &StoredSnapshot) -> Snapshot {
     let mut snapshot = Snapshot { data: stored.data.clone().into(), ..Snapshot::default() };
     let meta = snapshot.mut_metadata();
     meta.set_conf_state((&stored.meta.members).into());
@@ -186,17 +187,17 @@ pub(crate) fn sent(stored: &StoredSnapshot) -> Snapshot {
     snapshot
 }
 
-impl Storage for Shared {
+impl Storage for RaftRsStorage {
     fn initial_state(&self) -> raft::Result<RaftState> {
         let disk = lock(&self.disk);
-        let mut hard = HardState::default();
+        let mut hard_state = HardState::default();
         if let Some(vote) = disk.vote {
-            (hard.term, hard.vote) = (vote.term, vote.candidate);
+            (hard_state.term, hard_state.vote) = (vote.term, vote.candidate);
         }
-        // What was applied is committed, and a purge or a snapshot ends at what is.
+        // Applied and purged entries are also known to be committed.
         let known = [disk.committed, disk.purged, lock(&self.machine).applied];
-        hard.commit = known.into_iter().flatten().map(|at| at.index).max().unwrap_or(0);
-        Ok(RaftState::new(hard, (&lock(&self.machine).membership).into()))
+        hard_state.commit = known.into_iter().flatten().map(|at| at.index).max().unwrap_or(0);
+        Ok(RaftState::new(hard_state, (&lock(&self.machine).membership).into()))
     }
 
     fn entries(
@@ -210,7 +211,7 @@ impl Storage for Shared {
         if disk.purged.is_some_and(|purged| low <= purged.index) {
             return Err(StorageError::Compacted.into());
         }
-        let mut entries: Vec<Entry> = disk.log.range(low..high).map(|(_, entry)| entry.entry()).collect();
+        let mut entries: Vec<Entry> = disk.log.range(low..high).map(|(_, entry)| entry.to_raft_entry()).collect();
         raft::util::limit_size(&mut entries, max_size.into());
         Ok(entries)
     }
@@ -231,20 +232,22 @@ impl Storage for Shared {
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(lock(&self.disk).last().map_or(0, |last| last.index))
+        Ok(lock(&self.disk).last_position().map_or(0, |last| last.index))
     }
 
-    /// The latest one, if it will do. A node ignores a snapshot whose members it is not one of (`raft` 0.7.0, `restore` in
-    /// raft.rs): one that has just joined needs one that was taken since, and if nothing more is written, none ever is but
-    /// here.
+    /// Returns the latest snapshot if it is usable, and otherwise builds a new one.
+    ///
+    /// A node ignores a snapshot whose membership excludes it (`restore` in raft.rs of `raft` 0.7.0). A node that has
+    /// just joined therefore needs a newer snapshot, which an idle cluster would never build.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
-        let will_do = |stored: &StoredSnapshot| {
+        let is_usable = |stored: &StoredSnapshot| {
             let (upto, members) = (stored.meta.upto.map_or(0, |upto| upto.index), &stored.meta.members);
             let is_member = [&members.voters, &members.outgoing, &members.learners].iter().any(|set| set.contains(&to));
             upto >= request_index.max(1) && is_member
         };
-        let latest = lock(&self.disk).snapshot.as_ref().filter(|stored| will_do(stored)).map(sent);
-        let taken = || (self.take)(&lock(&self.machine)).ok().filter(will_do).as_ref().map(sent);
-        latest.or_else(taken).ok_or_else(|| StorageError::SnapshotTemporarilyUnavailable.into())
+        let latest = lock(&self.disk).snapshot.as_ref().filter(|stored| is_usable(stored)).map(to_raft_snapshot);
+        let build =
+            || (self.build_snapshot)(&lock(&self.machine)).ok().filter(is_usable).as_ref().map(to_raft_snapshot);
+        latest.or_else(build).ok_or_else(|| StorageError::SnapshotTemporarilyUnavailable.into())
     }
 }

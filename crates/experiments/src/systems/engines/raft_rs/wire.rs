@@ -1,39 +1,39 @@
-//! raft-rs's messages as frames.
+//! Encoding of raft-rs messages.
 
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
-use schism::systems::message::{decode, encode};
+use schism::systems::codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 
-/// Who led in which term.
-pub(crate) type Leaders = BTreeMap<u64, HostId>;
+/// The leader of each known term.
+pub(crate) type LeadersByTerm = BTreeMap<u64, HostId>;
 
-/// Encodes a message, and who created the entries in it: raft-rs's have a term and no leader.
-pub(crate) fn write(message: &Message, leaders: &Leaders) -> Vec<u8> {
+/// Encodes `codec` together with the leaders that created its entries, which raft-rs does not track.
+pub(crate) fn encode_message(message: &Message, leaders: &LeadersByTerm) -> Vec<u8> {
     let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.get_metadata().term);
     let terms = message.entries.iter().map(|entry| entry.term).chain(snapshot);
-    let mut named: Vec<(u64, HostId)> =
+    let mut entry_leaders: Vec<(u64, HostId)> =
         terms.filter_map(|term| leaders.get(&term).map(|leader| (term, *leader))).collect();
-    named.dedup();
-    let bytes = message.write_to_bytes().expect("every message of raft-rs encodes");
-    encode(&(named, bytes))
+    entry_leaders.dedup();
+    let bytes = message.write_to_bytes().expect("raft-rs messages can always be encoded");
+    encode(&(entry_leaders, bytes))
 }
 
-/// Decodes a message, and learns who created its entries.
-pub(crate) fn read(bytes: &[u8], leaders: &mut Leaders) -> Option<Message> {
-    let (named, bytes): (Vec<(u64, HostId)>, Vec<u8>) = decode(bytes)?;
-    leaders.extend(named);
+/// Decodes a message and adds the leaders of its entries to `leaders`.
+pub(crate) fn decode_message(bytes: &[u8], leaders: &mut LeadersByTerm) -> Option<Message> {
+    let (entry_leaders, bytes): (Vec<(u64, HostId)>, Vec<u8>) = decode(bytes)?;
+    leaders.extend(entry_leaders);
     Message::parse_from_bytes(&bytes).ok()
 }
 
-/// Whether a leader sends it to say no more than that it leads, and up to where the receiver's log is committed.
+/// Returns `true` if `codec` is a heartbeat, which carries only the term and commit index.
 pub(crate) fn is_heartbeat(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat
 }
 
-/// What a message is called in the trace, and whether it answers another one.
-pub(crate) fn class(message: &Message) -> (MessageKind, bool) {
+/// Returns the trace kind of `codec` and whether it is a response.
+pub(crate) fn classify(message: &Message) -> (MessageKind, bool) {
     match message.get_msg_type() {
         MessageType::MsgAppend => (MessageKind::AppendEntries, false),
         MessageType::MsgAppendResponse => (MessageKind::AppendEntries, true),

@@ -1,0 +1,97 @@
+//! Converts a conflict found by a checking algorithm into a self-contained witness.
+
+use super::partition_by_key::{NEVER, PackedOp};
+use super::witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
+use super::zones::{Conflict, ZoneBounds};
+use crate::history::ColumnarHistory;
+use crate::sort::ColdSort;
+use schism_trace::kv::Key;
+
+/// Builds a witness by translating the per-key indices in `conflict` to operation IDs.
+pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], conflict: Conflict) -> Witness {
+    let id = |at: u32| columns.ids[packed[at as usize].row as usize];
+    let ids = |all: Vec<u32>| -> Vec<u32> { all.into_iter().map(id).collect() };
+    let optional_id = |at: u32| (at != u32::MAX).then(|| id(at));
+    let lifetime = |limits: ZoneBounds| ChainLifetime {
+        writes: ids(limits.links),
+        first_completed: optional_id(limits.first_completed),
+        last_invoked: optional_id(limits.last_invoked),
+    };
+    let reason = match conflict {
+        Conflict::Impossible { operation } => WitnessReason::Impossible { operation: id(operation) },
+        Conflict::NeverWritten { operation } => WitnessReason::NeverWritten { operation: id(operation) },
+        Conflict::Fork { writer, cas } => WitnessReason::Fork { writer: writer.map(id), cas: cas.map(id) },
+        Conflict::Cycle { cas } => WitnessReason::Circular { cas: ids(cas) },
+        Conflict::OutOfOrder { later, earlier, links } => {
+            WitnessReason::OutOfOrder { later: id(later), earlier: id(earlier), writes: ids(links) }
+        }
+        Conflict::Overlap { first, second } => {
+            WitnessReason::Overlap { first: lifetime(first), second: lifetime(second) }
+        }
+        Conflict::WithinLifetime { lifetime: limits, operation } => {
+            WitnessReason::WithinLifetime { lifetime: lifetime(limits), operation: id(operation) }
+        }
+        Conflict::TooFewDeletes { windows, deletes, lifetimes } => WitnessReason::TooFewDeletes {
+            needs: windows
+                .into_iter()
+                .map(|window| RequiredDelete { read: id(window.read), after: lifetime(window.after) })
+                .collect(),
+            deletes: ids(deletes),
+            lifetimes: lifetimes.into_iter().map(lifetime).collect(),
+        },
+        Conflict::NoLinearization { operations, since, breaking_operation, until } => WitnessReason::NoLinearization {
+            operations: ids(operations),
+            since: since.map(id),
+            breaking_operation: breaking_operation.map(id),
+            until_ns: if until == NEVER { u64::MAX } else { (until - 3) / 2 },
+        },
+    };
+    finish(columns, key, packed, reason)
+}
+
+fn finish(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], reason: WitnessReason) -> Witness {
+    let mut rows: Vec<usize> = reason.operations().iter().filter_map(|id| columns.index_of(*id)).collect();
+    if !matches!(reason, WitnessReason::NoLinearization { .. }) {
+        add_observers(packed, &mut rows);
+    }
+    rows.cold_sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
+    let last_completion_ns = rows.iter().map(|row| columns.ends[*row]).filter(|end| *end != u64::MAX).max();
+    let at_ns = match &reason {
+        WitnessReason::NoLinearization { until_ns, .. } if *until_ns != u64::MAX => *until_ns,
+        _ => last_completion_ns.unwrap_or(0),
+    };
+    let operations = rows.iter().map(|row| columns.ids[*row]).collect();
+    let sentence = super::explain::describe_reason(columns, key, &reason);
+    Witness { key: Key(key), operations, reason, sentence, at_ns }
+}
+
+/// Adds evidence that each indeterminate write in `rows` took effect: a read that observed it, or a cas that observed
+/// it together with that cas's own observers.
+fn add_observers(packed: &[PackedOp], rows: &mut Vec<usize>) {
+    let at = |row: usize| packed.iter().find(|operation| operation.row as usize == row);
+    let mut next = 0;
+    while next < rows.len() {
+        let Some(operation) = at(rows[next]) else {
+            unreachable!("a witness refers only to the operations of one key")
+        };
+        next += 1;
+        if !operation.effect.is_optional() || !operation.writes_value() {
+            continue;
+        }
+        let observes_write = |other: &&PackedOp| {
+            let effect = other.effect;
+            effect.observes() && !effect.observes_absent() && other.observed == operation.written
+        };
+        let certain = packed.iter().filter(observes_write).find(|other| !other.effect.is_optional());
+        let mut observers =
+            certain.into_iter().chain(packed.iter().filter(observes_write)).map(|other| other.row as usize);
+        if certain.is_some() {
+            rows.extend(observers.next().filter(|row| !rows.contains(row)));
+        } else {
+            // Only indeterminate cas operations observed the write. One of them was itself observed, so examine them
+            // all.
+            let new_rows: Vec<usize> = observers.filter(|row| !rows.contains(row)).collect();
+            rows.extend(new_rows);
+        }
+    }
+}

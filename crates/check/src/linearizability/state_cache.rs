@@ -1,0 +1,214 @@
+//! Interns the model states that occur during a search.
+//!
+//! A state may be as large as an entire log, and there is at least one per operation. Each state is therefore
+//! identified by a 128-bit hash and by the operation that produced it. Full states are cached while memory allows, and
+//! recomputed on a cache miss.
+
+use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
+use std::rc::Rc;
+use xxhash_rust::xxh3::Xxh3;
+
+/// The estimated overhead of each state ID and of each cached state set, in bytes.
+const ID_BYTES: usize = 100;
+const SET_BYTES: usize = 120;
+/// The estimated overhead of a slice: its owner's pointer, length and capacity, plus allocator metadata.
+const SLICE_BYTES: usize = 48;
+
+/// All states that an object may be in at one time. Has a single element unless the model is nondeterministic.
+pub(super) type StateSet<S> = Rc<Vec<S>>;
+
+/// The metadata of a state ID.
+#[derive(Debug, Clone, Copy)]
+struct Origin {
+    /// The predecessor state and the operation that first produced this state.
+    from: u32,
+    operation: u32,
+    /// The approximate size of the state set, in bytes.
+    bytes: usize,
+    /// Whether the set has more than one state.
+    is_ambiguous: bool,
+}
+
+/// A two-generation cache of state sets, indexed by ID.
+pub(super) struct StateCache<S> {
+    origins: Vec<Origin>,
+    ids: BTreeMap<u128, u32>,
+    initial: StateSet<S>,
+    /// The most recently used sets, and the previous generation, which is evicted first.
+    young: BTreeMap<u32, StateSet<S>>,
+    old: BTreeMap<u32, StateSet<S>>,
+    young_bytes: usize,
+    old_bytes: usize,
+    /// The memory limit for cached states, in bytes.
+    capacity_bytes: usize,
+}
+
+impl<S: Hash> StateCache<S> {
+    /// Creates a cache in which `initial` has ID 0.
+    pub(crate) fn new(initial: Vec<S>, capacity_bytes: usize) -> StateCache<S> {
+        let (initial, hash, bytes) = canonicalize(initial);
+        let origins = vec![Origin { from: 0, operation: 0, bytes, is_ambiguous: initial.len() > 1 }];
+        let (young, old) = Default::default();
+        let ids = BTreeMap::from([(hash, 0)]);
+        StateCache { origins, ids, initial: Rc::new(initial), young, old, young_bytes: 0, old_bytes: 0, capacity_bytes }
+    }
+
+    /// Returns the ID of a state set that `operation` produced from state `from`.
+    pub(crate) fn intern(&mut self, states: Vec<S>, from: u32, operation: u32) -> u32 {
+        let (states, hash, bytes) = canonicalize(states);
+        let next = self.origins.len() as u32;
+        let number = *self.ids.entry(hash).or_insert(next);
+        if number == next {
+            self.origins.push(Origin { from, operation, bytes, is_ambiguous: states.len() > 1 });
+        }
+        self.insert(number, Rc::new(states));
+        number
+    }
+
+    /// Returns the nearest cached ancestor of a state, or the state itself if it is cached.
+    ///
+    /// Also returns the steps needed to recompute the state from there, as `(ID, operation)` pairs in reverse order.
+    pub(crate) fn lookup(&mut self, number: u32) -> (Vec<(u32, u32)>, StateSet<S>) {
+        let (mut evicted, mut at) = (Vec::new(), number);
+        loop {
+            if let Some(states) = self.find(at) {
+                return (evicted, states);
+            }
+            let Origin { from, operation, .. } = self.origins[at as usize];
+            evicted.push((at, operation));
+            at = from;
+        }
+    }
+
+    /// Caches a recomputed state set.
+    pub(crate) fn store(&mut self, number: u32, states: Vec<S>) -> StateSet<S> {
+        // A single state needs no sorting.
+        let states = Rc::new(if states.len() > 1 { canonicalize(states).0 } else { states });
+        self.insert(number, states.clone());
+        states
+    }
+
+    /// Returns `true` if the ID represents more than one state.
+    pub(crate) fn is_ambiguous(&self, number: u32) -> bool {
+        self.origins[number as usize].is_ambiguous
+    }
+
+    /// Returns the approximate size of a state set, in bytes.
+    pub(crate) fn bytes_of(&self, number: u32) -> usize {
+        self.origins[number as usize].bytes
+    }
+
+    /// Returns the approximate total memory usage, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.young_bytes + self.old_bytes + self.origins.len() * ID_BYTES
+    }
+
+    fn find(&mut self, number: u32) -> Option<StateSet<S>> {
+        if number == 0 {
+            return Some(self.initial.clone());
+        }
+        if let Some(states) = self.young.get(&number) {
+            return Some(states.clone());
+        }
+        let states = self.old.remove(&number)?;
+        self.old_bytes -= self.origins[number as usize].bytes;
+        self.insert(number, states.clone());
+        Some(states)
+    }
+
+    fn insert(&mut self, number: u32, states: StateSet<S>) {
+        let bytes = self.origins[number as usize].bytes;
+        if self.young.insert(number, states).is_none() {
+            self.young_bytes += bytes;
+        }
+        if self.young_bytes > self.capacity_bytes / 2 {
+            self.old = std::mem::take(&mut self.young);
+            self.old_bytes = std::mem::take(&mut self.young_bytes);
+        }
+    }
+}
+
+/// Sorts and deduplicates `states`, and returns them with their combined hash and approximate size in bytes.
+fn canonicalize<S: Hash>(states: Vec<S>) -> (Vec<S>, u128, usize) {
+    let mut hashed: Vec<(u128, usize, S)> = states
+        .into_iter()
+        .map(|state| {
+            let mut hasher = SizingHasher { hash: Xxh3::new(), bytes: size_of::<S>() };
+            state.hash(&mut hasher);
+            (hasher.hash.digest128(), hasher.bytes, state)
+        })
+        .collect();
+    hashed.sort_by_key(|(hash, ..)| *hash);
+    hashed.dedup_by_key(|(hash, ..)| *hash);
+    let bytes = SET_BYTES + hashed.iter().map(|(_, bytes, _)| bytes).sum::<usize>();
+    let hash = match &hashed[..] {
+        [(hash, ..)] => *hash,
+        all => {
+            let mut combined = Xxh3::new();
+            all.iter().for_each(|(hash, ..)| combined.update(&hash.to_le_bytes()));
+            combined.digest128()
+        }
+    };
+    (hashed.into_iter().map(|(.., state)| state).collect(), hash, bytes)
+}
+
+/// A hasher that also estimates a state's heap size from the data that it receives.
+struct SizingHasher {
+    hash: Xxh3,
+    bytes: usize,
+}
+
+impl Hasher for SizingHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.hash.update(bytes);
+        // A growable buffer may have twice the capacity that it uses.
+        self.bytes += 2 * bytes.len() + SLICE_BYTES;
+    }
+
+    fn write_u8(&mut self, number: u8) {
+        self.hash.update(&[number]);
+        self.bytes += 1;
+    }
+
+    fn write_u32(&mut self, number: u32) {
+        self.hash.update(&number.to_le_bytes());
+        self.bytes += 4;
+    }
+
+    fn write_u64(&mut self, number: u64) {
+        self.hash.update(&number.to_le_bytes());
+        self.bytes += 8;
+    }
+
+    fn write_usize(&mut self, number: usize) {
+        self.write_u64(number as u64);
+    }
+
+    fn finish(&self) -> u64 {
+        self.hash.digest()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heap_size_is_counted_and_oldest_states_are_evicted() {
+        let state = |number: u32| vec![vec![number; 10_000]];
+        let mut states = StateCache::new(state(0), 1 << 20);
+        for number in 1..=100 {
+            assert_eq!(states.intern(state(number), number - 1, 7), number);
+            assert!(number > 10 || states.bytes() > number as usize * 40_000, "{} at {number}", states.bytes());
+        }
+        assert!(states.bytes() < 5 << 18, "{}", states.bytes());
+        let (evicted, nearest) = states.lookup(3);
+        assert_eq!(
+            (evicted, &*nearest),
+            (vec![(3, 7), (2, 7), (1, 7)], &state(0)),
+            "the state should be recomputed from the initial state"
+        );
+        assert_eq!((states.intern(state(50), 3, 8), states.lookup(100).0.len()), (50, 0));
+    }
+}

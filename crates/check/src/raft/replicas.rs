@@ -1,0 +1,230 @@
+//! Cluster state reconstructed from trace events: each node's log, vote and positions, and the entries known to be
+//! committed. Logs and votes survive a crash, so a restart resets only volatile state.
+
+use schism_trace::{Event, EventKind, HostId, LogPosition};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The identity of a leader. IDs are totally ordered, so two leaders may share a term if they are elected in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LeaderId {
+    /// The term in which the leader was elected.
+    pub term: u64,
+    /// The leader's node.
+    pub node: HostId,
+}
+
+impl fmt::Display for LeaderId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of term {}", self.node, self.term)
+    }
+}
+
+impl From<LogPosition> for LeaderId {
+    fn from(at: LogPosition) -> Self {
+        LeaderId { term: at.term, node: at.leader }
+    }
+}
+
+/// A log entry without its index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Entry {
+    /// The leader that created the entry.
+    pub leader: LeaderId,
+    /// The hash of the payload.
+    pub payload: u64,
+}
+
+/// The state of one node, reconstructed from its events.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Replica {
+    /// The log entries, by index.
+    pub log: BTreeMap<u64, Entry>,
+    /// The last position that a purge or an installed snapshot covers.
+    pub covered: Option<LogPosition>,
+    /// The last saved vote: the leader ID and whether the vote is committed.
+    pub vote: Option<(LeaderId, bool)>,
+    /// The commit index known to the current incarnation.
+    pub commit: Option<u64>,
+    /// The last log index that the current incarnation recovered, lowered when entries are overwritten. The recovered
+    /// log may hold entries whose append was never recorded.
+    pub recovered_index: Option<u64>,
+    /// The highest index that this node has contributed to [`Replicas::committed`], across incarnations.
+    pub reported: u64,
+}
+
+impl Replica {
+    /// Returns the leader of the entry at `index`, if the entry is in the log or is the last one covered by a snapshot
+    /// or purge.
+    pub(crate) fn leader_at(&self, index: u64) -> Option<LeaderId> {
+        let covered = self.covered.filter(|covered| covered.index == index).map(LeaderId::from);
+        self.log.get(&index).map(|entry| entry.leader).or(covered)
+    }
+
+    /// Returns whether the node may have recovered an unrecorded entry at `index`, because the append was in flight
+    /// when the node crashed.
+    pub(crate) fn may_hold(&self, index: u64) -> bool {
+        !self.log.contains_key(&index) && self.recovered_index.is_some_and(|found| index <= found)
+    }
+
+    /// Returns whether a snapshot or a purge covers `index`.
+    pub(crate) fn covers(&self, index: u64) -> bool {
+        self.covered.is_some_and(|covered| index <= covered.index)
+    }
+
+    fn cover(&mut self, upto: LogPosition) {
+        if !self.covers(upto.index) {
+            self.covered = Some(upto);
+        }
+        self.log = self.log.split_off(&(upto.index + 1));
+    }
+}
+
+/// An entry known to be committed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CommittedEntry {
+    /// The leader that created the entry.
+    pub leader: LeaderId,
+    /// The hash of the payload, or `None` if the entry is known only as the last entry of a snapshot.
+    pub payload: Option<u64>,
+    /// The lowest leader ID that any node had voted for when it learned of the commit. The entry was committed by this
+    /// leader or an earlier one. `None` if no such node had voted.
+    pub committed_under: Option<LeaderId>,
+    /// The first node to learn of the commit.
+    pub reported_by: HostId,
+    /// The time at which that node learned of the commit.
+    pub at_ns: u64,
+}
+
+/// The state of all nodes, and the entries that any node knows to be committed.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Replicas {
+    nodes: Vec<Replica>,
+    empty_node: Replica,
+    /// Committed entries by index. The first report for an index is kept.
+    pub committed: BTreeMap<u64, CommittedEntry>,
+}
+
+impl Replicas {
+    /// Returns the state of `host`.
+    pub(crate) fn node(&self, host: HostId) -> &Replica {
+        self.nodes.get(host.index()).unwrap_or(&self.empty_node)
+    }
+
+    /// Returns the entries that `host` newly reports as committed by committing up to `upto`, as (index, leader,
+    /// payload hash) in ascending order. Entries that the node no longer holds are omitted, except the last, whose
+    /// leader is given by `upto`.
+    pub(crate) fn newly_committed(
+        &self,
+        host: HostId,
+        upto: LogPosition,
+    ) -> impl Iterator<Item = (u64, LeaderId, Option<u64>)> {
+        let node = self.node(host);
+        let from = node.reported + 1;
+        let known = (from <= upto.index).then(|| node.log.range(from..upto.index));
+        let known = known.into_iter().flatten().map(|(index, entry)| (*index, entry.leader, Some(entry.payload)));
+        let leader = LeaderId::from(upto);
+        let payload = node.log.get(&upto.index).filter(|entry| entry.leader == leader).map(|entry| entry.payload);
+        known.chain(std::iter::once((upto.index, leader, payload)))
+    }
+
+    /// Applies an event to the cluster's state.
+    pub(crate) fn apply(&mut self, event: &Event) {
+        let index = event.host.index();
+        if self.nodes.len() <= index {
+            self.nodes.resize_with(index + 1, Replica::default);
+        }
+        match event.kind {
+            EventKind::Commit { upto } => self.commit(event, upto),
+            EventKind::ApplyEntry { at, payload, .. } => {
+                let under = self.nodes[index].vote.map(|(leader, _)| leader);
+                self.record_committed(event, at.index, at.into(), Some(payload), under);
+            }
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
+                let under = self.nodes[index].vote.map(|(leader, _)| leader);
+                self.record_committed(event, upto.index, upto.into(), None, under);
+                let node = &mut self.nodes[index];
+                node.cover(upto);
+                node.reported = node.reported.max(upto.index);
+            }
+            _ => {}
+        }
+        let node = &mut self.nodes[index];
+        match event.kind {
+            EventKind::Vote { term, candidate, committed } => {
+                node.vote = Some((LeaderId { term, node: candidate }, committed));
+            }
+            EventKind::Append { at, payload, .. } => {
+                // Overwriting an entry also discards all later entries.
+                let entry = Entry { leader: at.into(), payload };
+                if node.log.last_key_value().is_some_and(|(last, _)| *last >= at.index)
+                    && node.log.get(&at.index) != Some(&entry)
+                {
+                    node.log.split_off(&at.index);
+                }
+                node.log.insert(at.index, entry);
+                node.recovered_index = node.recovered_index.map(|found| found.min(at.index));
+            }
+            EventKind::Truncate { from } => {
+                node.log.split_off(&from);
+                node.recovered_index = node.recovered_index.map(|found| found.min(from.saturating_sub(1)));
+            }
+            EventKind::FoundLog { last } => {
+                let end = last.map_or(0, |last| last.index);
+                node.log.split_off(&(end + 1));
+                node.recovered_index = Some(end);
+            }
+            EventKind::Purge { upto } => node.cover(upto),
+            EventKind::Start => node.commit = None,
+            _ => {}
+        }
+    }
+
+    fn commit(&mut self, event: &Event, upto: LogPosition) {
+        let under = self.node(event.host).vote.map(|(leader, _)| leader);
+        let newly_committed: Vec<_> = self.newly_committed(event.host, upto).collect();
+        for (index, leader, payload) in newly_committed {
+            self.record_committed(event, index, leader, payload, under);
+        }
+        let node = &mut self.nodes[event.host.index()];
+        node.commit = node.commit.max(Some(upto.index));
+        node.reported = node.reported.max(upto.index);
+    }
+
+    fn record_committed(
+        &mut self,
+        event: &Event,
+        index: u64,
+        leader: LeaderId,
+        payload: Option<u64>,
+        committed_under: Option<LeaderId>,
+    ) {
+        let new = CommittedEntry { leader, payload, committed_under, reported_by: event.host, at_ns: event.t_ns };
+        let known = self.committed.entry(index).or_insert(new);
+        if known.leader == leader {
+            known.payload = known.payload.or(payload);
+            known.committed_under = match (known.committed_under, committed_under) {
+                (Some(a), Some(b)) => Some(a.min(b)),
+                (a, b) => a.or(b),
+            };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::*;
+    use super::*;
+
+    #[test]
+    fn entries_already_reported_are_not_newly_committed() {
+        let mut cluster = Replicas::default();
+        let entries = (1..=3).map(|index| (1, append(at(1, 1, index), index)));
+        let steps: Vec<_> = entries.chain([(1, EventKind::Commit { upto: at(1, 1, 1) })]).collect();
+        trace(&steps).events.iter().for_each(|event| cluster.apply(event));
+        let newly_committed: Vec<_> = cluster.newly_committed(n(1), at(1, 1, 3)).collect();
+        let leader = LeaderId { term: 1, node: n(1) };
+        assert_eq!(newly_committed, [(2, leader, Some(2)), (3, leader, Some(3))]);
+        assert_eq!(leader.to_string(), "n1 of term 1");
+    }
+}

@@ -1,0 +1,357 @@
+//! The `central-or-peer` lesson: a central load balancer compared with client-side load balancing.
+//!
+//! A central balancer is a single point of failure and a bottleneck. At a request rate lambda' above its capacity C,
+//! its queue grows by lambda' - C per second, and after C T / (lambda' - C) every request that it forwards has already
+//! timed out.
+//!
+//! Client-side balancing avoids this, but each of the c clients must detect a crashed server through its own timeout,
+//! which costs c attempts. A balancer detects it once for all clients, at a cost of lambda / n attempts per second
+//! until its health checks fail.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components::{self, BalancingPolicy, FifoQueue, HealthCheck, ServerPicker, balancer_name, server_name};
+use super::evidence::{EvidenceTable, mean};
+use super::http::{HttpResponse, get_ok, serve};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::simulation::{
+    assign_random_kinds, blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault, workload_rng,
+};
+use hyper::StatusCode;
+use schism::fault::model::Fault;
+use schism::host::Host;
+use schism::rng;
+use schism::run::RunError;
+use serde::{Deserialize, Serialize};
+use std::rc::Rc;
+
+const ONE_BALANCER: &str = "balancer";
+const TWO_BALANCERS: &str = "two-balancers";
+const ROUND_ROBIN: &str = "round-robin";
+const TWO_CHOICES: &str = "two-choices";
+
+const NETWORK_TIME: &str = "network time per request";
+const ATTEMPTS_AT_CRASHED_SERVER: &str = "attempts sent to the crashed server";
+const SERVED_SERVER_DOWN: &str = "served in time, one server down";
+const SERVED_BALANCER_DOWN: &str = "served in time, one balancer down";
+const SERVED_IN_SURGE: &str = "served in time, during the surge";
+
+/// The maximum number of attempts per request.
+const MAX_ATTEMPTS: u32 = 2;
+/// The fault-free period used as a baseline, in seconds.
+const BASELINE_WINDOW_S: (f64, f64) = (2.0, 8.0);
+/// The time at which the first server crashes, in seconds.
+const SERVER_CRASH_AT_S: f64 = 9.0;
+/// The time between a machine's restart and the next disturbance, in seconds. Long enough for every client to notice
+/// the restart.
+const RECOVERY_S: f64 = 6.0;
+/// The length of the measurement window at the end of the surge, in seconds.
+const SURGE_WINDOW_S: f64 = 4.0;
+
+/// The lesson's parameters. `central-or-peer.toml` documents them and their symbols.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CentralOrPeer {
+    clients: u32,
+    requests_per_s: f64,
+    servers: u32,
+    served_per_s: f64,
+    balanced_per_s: f64,
+    check_interval_s: f64,
+    failed_checks: u32,
+    timeout_s: f64,
+    exclude_s: f64,
+    down_s: f64,
+    surge_per_s: f64,
+    surge_s: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl CentralOrPeer {
+    fn balancer_crash_at_s(&self) -> f64 {
+        SERVER_CRASH_AT_S + self.down_s + RECOVERY_S
+    }
+
+    fn surge_at_s(&self) -> f64 {
+        self.balancer_crash_at_s() + self.down_s + RECOVERY_S
+    }
+
+    fn surge_ends_s(&self) -> f64 {
+        self.surge_at_s() + self.surge_s
+    }
+
+    /// Returns the maximum duration of a request, including all attempts.
+    fn total_timeout_s(&self) -> f64 {
+        f64::from(MAX_ATTEMPTS) * self.timeout_s
+    }
+
+    /// Returns the measurement window for an outage that starts at `at_s`. It covers requests whose attempts all end
+    /// before the restart.
+    fn outage_window(&self, at_s: f64) -> (f64, f64) {
+        (at_s, at_s + self.down_s - self.total_timeout_s())
+    }
+
+    /// Returns the mean time until a balancer ejects a crashed server. The crash occurs at a random point in the check
+    /// interval, and each failed check takes a full interval.
+    fn detection_time_s(&self) -> f64 {
+        (f64::from(self.failed_checks) + 0.5) * self.check_interval_s
+    }
+
+    /// Returns the rate of attempts that reach the crashed server before it is detected: first attempts only, and
+    /// including retries.
+    fn failed_attempts_per_s(&self) -> (f64, f64) {
+        let first = self.requests_per_s / f64::from(self.servers);
+        (first, first * (1.0 + 1.0 / f64::from(self.servers)))
+    }
+
+    /// Returns the predicted percentage of requests that `balancers` serve at the end of the surge, or `None` if the
+    /// load is too close to capacity to predict.
+    fn served_in_surge(&self, balancers: u32) -> Option<f64> {
+        let each_per_s = self.surge_per_s / f64::from(balancers);
+        let growing_per_s = each_per_s - self.balanced_per_s;
+        // The time until the queueing delay exceeds the timeout, plus a 20% margin.
+        let saturated_s = 1.2 * self.balanced_per_s * self.timeout_s / growing_per_s;
+        match growing_per_s {
+            _ if each_per_s <= 0.9 * self.balanced_per_s => Some(100.0),
+            growing if growing > 0.0 && saturated_s + SURGE_WINDOW_S <= self.surge_s => Some(0.0),
+            _ => None,
+        }
+    }
+}
+
+/// The simulation state. The log holds the time of each attempt at the first server, and each request records its
+/// queueing and service time in nanoseconds.
+type Sim = components::LessonSim<CentralOrPeer, Vec<u64>, u64>;
+
+impl LessonModel for CentralOrPeer {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let (each, all) = (self.served_per_s, f64::from(self.servers) * self.served_per_s);
+        // Each client must reach the crashed server twice during the outage, but not again before its first attempt
+        // times out.
+        let per_server = self.requests_per_s / f64::from(self.servers);
+        let clients = (2.0 * self.timeout_s * per_server).ceil()..=(self.down_s * per_server / 2.0).floor();
+        vec![
+            ("requests_per_s", 10.0..=(0.8 * self.balanced_per_s).min(0.8 * (all - each))),
+            ("down_s", 3.0 * self.total_timeout_s()..=30.0),
+            ("clients", clients),
+            ("failed_checks", 1.0..=(self.down_s / self.check_interval_s - 2.0).floor()),
+            ("exclude_s", self.down_s..=self.down_s + 4.0),
+            ("surge_per_s", self.requests_per_s..=0.85 * all),
+            ("surge_s", SURGE_WINDOW_S + 2.0..=60.0),
+            // A request through a balancer must be able to complete in time.
+            ("latency_ms", 1.0..=(1000.0 * self.timeout_s / 20.0).floor()),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![
+            ("surge_at_s", self.surge_at_s()),
+            ("surge_ends_s", self.surge_ends_s()),
+            ("tries", MAX_ATTEMPTS.into()),
+            ("server_crash_at_s", SERVER_CRASH_AT_S),
+            ("balancer_crash_at_s", self.balancer_crash_at_s()),
+            ("window_s", SURGE_WINDOW_S),
+        ]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let round_trip_ms = 2.0 * self.latency_ms as f64;
+        let (relative, served) = (Relative(0.15), Absolute(2.0));
+        let (servers, clients) = (f64::from(self.servers), f64::from(self.clients));
+        for (variant, balancers) in [(ONE_BALANCER, 1), (TWO_BALANCERS, 2)] {
+            let network_time = (4.0 * round_trip_ms, "ms");
+            let explanation = "a handshake and a request, first to the balancer and then to the server";
+            claims.add(NETWORK_TIME, variant, network_time, relative, explanation);
+            let (first_per_s, all_per_s) = self.failed_attempts_per_s();
+            let retry_window_s = (self.detection_time_s() - self.timeout_s).max(0.0);
+            let failed_attempts = first_per_s * self.detection_time_s() + (all_per_s - first_per_s) * retry_window_s;
+            // The phase of the health checks and the round-robin position are unknown.
+            let tolerance = Absolute(all_per_s * self.check_interval_s / 2.0 + 0.1 * failed_attempts);
+            let explanation =
+                "lambda / n per second until the checks fail after (k + 1/2) I, plus 1 / n of the retries";
+            claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, (failed_attempts, "attempts"), tolerance, explanation);
+            let lost = retry_window_s / (self.down_s - self.total_timeout_s()) / servers.powi(2);
+            let explanation = "a request fails if both attempts reach the crashed server before it is ejected";
+            claims.add(SERVED_SERVER_DOWN, variant, (100.0 * (1.0 - lost), "%"), served, explanation);
+            let (served_percent, explanation) = match balancers {
+                1 => (0.0, "all requests pass through the balancer"),
+                _ => (100.0, "the retry goes to the other balancer"),
+            };
+            claims.add(SERVED_BALANCER_DOWN, variant, (served_percent, "%"), served, explanation);
+            if let Some(late) = self.served_in_surge(balancers) {
+                let explanation = match late {
+                    0.0 => "lambda' > C: after C T / (lambda' - C), every forwarded request has timed out",
+                    _ => "lambda' < C for each balancer",
+                };
+                claims.add(SERVED_IN_SURGE, variant, (late, "%"), served, explanation);
+            }
+        }
+        let sampled = clients * (1.0 - (-self.requests_per_s * self.down_s / servers / clients).exp());
+        for (variant, failed_attempts, explanation) in [
+            (ROUND_ROBIN, clients, "c: each client tries the crashed server once and then excludes it"),
+            (
+                TWO_CHOICES,
+                sampled,
+                "c (1 - e^(-lambda D / (n c))): one attempt by each client that samples the crashed server",
+            ),
+        ] {
+            claims.add(NETWORK_TIME, variant, (2.0 * round_trip_ms, "ms"), relative, "a handshake and a request");
+            claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, (failed_attempts, "attempts"), relative, explanation);
+            claims.add(SERVED_SERVER_DOWN, variant, (100.0, "%"), served, "the retry goes to another server");
+            claims.add(SERVED_BALANCER_DOWN, variant, (100.0, "%"), served, "no request passes through a balancer");
+            claims.add(SERVED_IN_SURGE, variant, (100.0, "%"), served, "lambda' < n mu");
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let quiet = (self.requests_per_s, self.surge_at_s());
+        assign_random_kinds(
+            paced_arrivals_with_surge(&mut stream, quiet, (self.surge_per_s, self.surge_s)),
+            &mut stream,
+            self.clients,
+        )
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let crash = |at_s, name: String| timed_fault(at_s, self.down_s, blackhole(name));
+        vec![crash(SERVER_CRASH_AT_S, server_name(0)), crash(self.balancer_crash_at_s(), balancer_name(0))]
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.surge_ends_s() + self.total_timeout_s() + 1.0, self.latency_ms)
+            .hosts(self.servers as usize, server_name, |scene, host, _| scene.server(host))
+            // Deploy the balancers in every variant, so that the fault schedule is the same.
+            .hosts(2, balancer_name, |scene, host, _| scene.balancer(host))
+            .host("clients", Sim::clients)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+impl Sim {
+    /// Returns the hosts from which clients choose.
+    fn targets(&self) -> Vec<String> {
+        match self.variant {
+            ONE_BALANCER => vec![balancer_name(0)],
+            TWO_BALANCERS => vec![balancer_name(0), balancer_name(1)],
+            _ => (0..self.params.servers as usize).map(server_name).collect(),
+        }
+    }
+
+    /// Makes one attempt. Returns its queueing and service time in nanoseconds, or `None` if it failed.
+    async fn attempt(&self, host: &Host, name: &str) -> Option<u64> {
+        if name == server_name(0) {
+            self.log().push(host.now_ns());
+        }
+        let reply = get_ok(host, name, WORK_PATH, self.params.timeout_s).await?;
+        String::from_utf8_lossy(&reply.body).parse().ok()
+    }
+
+    async fn server(self: Rc<Self>, host: Host) {
+        let (queue, work_ns) = (FifoQueue::default(), secs_to_ns(1.0 / self.params.served_per_s));
+        serve(host, async move |host, path| match path.as_str() {
+            WORK_PATH => timing_reply(queue.work(host, work_ns).await),
+            _ => HttpResponse::ok(),
+        })
+        .await;
+    }
+
+    /// Forwards requests round-robin to the servers that pass their health checks.
+    async fn balancer(self: Rc<Self>, host: Host) {
+        let (picker, queue) = (
+            Rc::new(ServerPicker::new(BalancingPolicy::RoundRobin, self.params.servers as usize, 0)),
+            FifoQueue::default(),
+        );
+        // An unused balancer sends no health checks.
+        if self.targets().iter().any(|target| target == host.name()) {
+            let (interval_s, failures) = (self.params.check_interval_s, self.params.failed_checks);
+            picker.start_checks(&host, HealthCheck { path: "/health", interval_s, failures });
+        }
+        serve(host, async move |host, _| {
+            let own_ns = queue.work(host, secs_to_ns(1.0 / self.params.balanced_per_s)).await;
+            let result = self.attempt(host, &server_name(picker.pick(0, &picker.available(host)))).await;
+            result.map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |spent_ns| {
+                timing_reply(own_ns + spent_ns)
+            })
+        })
+        .await;
+    }
+
+    /// Runs all clients, each with its own view of the targets.
+    async fn clients(self: Rc<Self>, host: Host) {
+        let targets = self.targets();
+        let first =
+            |client: u32| rng::scale_below(rng::hash(self.seed, &[client.into()]), targets.len() as u64) as usize;
+        let pickers: Vec<ServerPicker> = (0..self.params.clients)
+            .map(|client| ServerPicker::new(BalancingPolicy::RoundRobin, targets.len(), first(client)))
+            .collect();
+        self.offer(host, async move |scene, host, number| scene.request(host, &targets, &pickers, number).await).await;
+    }
+
+    async fn request(&self, host: &Host, targets: &[String], pickers: &[ServerPicker], number: usize) -> bool {
+        let picker = &pickers[self.load[number].kind as usize];
+        for _ in 0..MAX_ATTEMPTS {
+            let available = picker.available(host);
+            let target = if self.variant == TWO_CHOICES {
+                picker.pick_of_two(host, &available)
+            } else {
+                picker.pick(0, &available)
+            };
+            let result = self.attempt(host, &targets[target]).await;
+            picker.done(target);
+            if let Some(spent_ns) = result {
+                *self.detail(number) = spent_ns;
+                return true;
+            }
+            // This also sends the retry to another target, if there is one.
+            picker.exclude(target, host.now_ns() + secs_to_ns(self.params.exclude_s));
+        }
+        false
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (p, requests) = (&self.params, self.requests());
+        let quiet = requests.offered(BASELINE_WINDOW_S).served();
+        let network_ns = quiet.iter().filter_map(|request| Some(request.ended_ns? - request.at_ns - request.detail));
+        vec![
+            Measurement::new(NETWORK_TIME, mean(network_ns) / 1e6),
+            Measurement::new(
+                ATTEMPTS_AT_CRASHED_SERVER,
+                count_in(&self.log(), (SERVER_CRASH_AT_S, SERVER_CRASH_AT_S + p.down_s)) as f64,
+            ),
+            Measurement::new(SERVED_SERVER_DOWN, requests.offered(p.outage_window(SERVER_CRASH_AT_S)).percent_served()),
+            Measurement::new(
+                SERVED_BALANCER_DOWN,
+                requests.offered(p.outage_window(p.balancer_crash_at_s())).percent_served(),
+            ),
+            Measurement::new(
+                SERVED_IN_SURGE,
+                requests.offered((p.surge_ends_s() - SURGE_WINDOW_S, p.surge_ends_s())).percent_served(),
+            ),
+        ]
+    }
+
+    /// Returns the clients' per-second metrics around the server crash.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let header = ["second", "offered", "served in time", "to crashed server", "median ms", "99 % ms"];
+        let mut table = EvidenceTable::new("client metrics while one server is down", &header);
+        for second in (-2..5).map(|after| SERVER_CRASH_AT_S + f64::from(after)) {
+            let offered = self.requests().offered((second, second + 1.0));
+            let is_down = (SERVER_CRASH_AT_S..SERVER_CRASH_AT_S + self.params.down_s).contains(&second);
+            let failed_attempts = if is_down { count_in(&self.log(), (second, second + 1.0)) } else { 0 };
+            let (median, high) = (offered.latency_ms(0.5), offered.latency_ms(0.99));
+            table.push_cells(&[&second, &offered.count(), &offered.served().count(), &failed_attempts, &median, &high]);
+        }
+        vec![table]
+    }
+}
+
+/// The path of a request that makes the server do work.
+const WORK_PATH: &str = "/price";
+
+/// Returns a response that reports the time spent upstream, in nanoseconds.
+fn timing_reply(ns: u64) -> HttpResponse {
+    HttpResponse { status: StatusCode::OK, body: ns.to_string().into() }
+}

@@ -1,0 +1,209 @@
+//! Simulates the choices of a multiple-choice question and checks them against its success criteria.
+//!
+//! Marking a choice as wrong is a claim about the system, just as a prediction is. A choice that corresponds to a
+//! variant or a parameter therefore names it, its question lists the required results, and a test runs every choice:
+//! the correct one must meet all criteria, and each wrong one must fail at least one. In a lesson with modified
+//! parameters, the runs determine which choices are correct.
+
+use super::claim::{Measurement, boolean_statement, claim_names, format_quantity, is_predicted};
+use super::compare::run_variant;
+use super::model::{LessonModel, ValidationError};
+use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
+use schism::run::RunError;
+use schism::scenario::suggest::allowed_names_help;
+use serde::Serialize;
+use std::sync::Arc;
+
+/// The result of checking one success criterion.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct CriterionResult {
+    /// The name of the measurement.
+    pub claim: String,
+    /// The value in the claim's unit, or `None` if it was not measured.
+    pub measured: Option<f64>,
+    /// Whether the value meets the criterion.
+    pub met: bool,
+}
+
+impl CriterionResult {
+    /// Describes the measurement and whether it meets the criterion. `unit` is the claim's unit.
+    pub(crate) fn describe(&self, unit: &str) -> String {
+        let finding = match (self.measured, boolean_statement(&self.claim)) {
+            (None, _) => format!("{}: not measured", self.claim),
+            (Some(value), None) => format!("{}: {}", self.claim, format_quantity(value, unit).trim_end()),
+            (Some(0.0), Some(statement)) => format!("no {statement}"),
+            (Some(_), Some(statement)) => statement.to_owned(),
+        };
+        let first = finding.chars().next().map_or(String::new(), |first| first.to_uppercase().to_string());
+        let verdict = if self.met { "Good." } else { "Not good enough." };
+        format!("{first}{}. {verdict}", finding.chars().skip(1).collect::<String>())
+    }
+}
+
+/// Checks that each choice of a question either can be simulated or states why it cannot.
+///
+/// # Errors
+/// Returns an error if a choice does neither, or if a criterion or simulation is invalid.
+pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question) -> Result<(), ValidationError> {
+    if question.criteria.is_empty() {
+        return match question.choices.iter().any(|choice| choice.simulation.is_some()) {
+            true => Err(ValidationError::new(
+                "a choice has a `simulation`, but the question has no criteria",
+                "add `criteria`",
+            )),
+            false => Ok(()),
+        };
+    }
+    let predictions = model.predict();
+    for criterion in &question.criteria {
+        if !is_predicted(&predictions, &criterion.claim) {
+            let help = allowed_names_help(&criterion.claim, claim_names(&predictions));
+            return Err(ValidationError::new(format!("unknown claim `{}`", criterion.claim), help));
+        }
+        if criterion.at_least.is_none() && criterion.at_most.is_none() {
+            return Err(ValidationError::new(
+                format!("the criterion for `{}` has no bound", criterion.claim),
+                "set `at_least` or `at_most`",
+            ));
+        }
+    }
+    for choice in &question.choices {
+        match (&choice.simulation, &choice.not_simulated) {
+            (Some(simulation), None) => {
+                if model.variant(&simulation.variant).is_none() {
+                    let help = allowed_names_help(&simulation.variant, model.variant_names());
+                    return Err(ValidationError::new(format!("unknown variant `{}`", simulation.variant), help));
+                }
+                question
+                    .criteria
+                    .iter()
+                    .try_for_each(|criterion| apply_overrides(model, simulation, criterion).map(drop))?;
+            }
+            (None, Some(_)) if !choice.correct => {}
+            _ => {
+                let help =
+                    "set `simulation`; for a wrong choice that cannot be simulated, give the reason in `not_simulated`";
+                return Err(ValidationError::new(format!("choice `{}` has no simulation", choice.text), help));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Merges the parameter overrides of a criterion and a choice. The choice takes precedence.
+fn changes(simulation: &ChoiceSimulation, criterion: &SuccessCriterion) -> toml::Table {
+    criterion.parameters.clone().into_iter().chain(simulation.parameters.clone()).collect()
+}
+
+/// Returns the model with the overrides of a choice and a criterion applied.
+fn apply_overrides(
+    model: &dyn LessonModel,
+    simulation: &ChoiceSimulation,
+    criterion: &SuccessCriterion,
+) -> Result<Arc<dyn LessonModel>, ValidationError> {
+    model.with_parameters(&changes(simulation, criterion))
+}
+
+/// Simulates a choice against its question's criteria, stopping at the first that fails. Returns `None` if the choice
+/// has no simulation. Criteria with the same parameters share one run.
+///
+/// # Errors
+/// Returns an error if the simulation cannot be run; see [`run_grader::run::run`].
+///
+/// # Panics
+/// Panics if the choice has not been validated or the lesson's code panics.
+pub fn simulate_choice(
+    model: &dyn LessonModel,
+    question: &Question,
+    choice: &AnswerChoice,
+    seed: u64,
+) -> Result<Option<Vec<CriterionResult>>, RunError> {
+    let Some(simulation) = &choice.simulation else { return Ok(None) };
+    let variant = model.variant(&simulation.variant).expect("choices are validated when the file is parsed");
+    let mut runs: Vec<(toml::Table, Vec<Measurement>)> = Vec::new();
+    let mut results = Vec::new();
+    for criterion in &question.criteria {
+        let changes = changes(simulation, criterion);
+        let known = runs.iter().position(|(known, _)| *known == changes);
+        let index = known.unwrap_or(runs.len());
+        if known.is_none() {
+            let model =
+                apply_overrides(model, simulation, criterion).expect("choices are validated when the file is parsed");
+            let run = run_variant(&*model, model.setup(variant, seed))?;
+            runs.push((changes, run.observed.measured));
+        }
+        let measured = runs[index]
+            .1
+            .iter()
+            .find(|measurement| measurement.claim == criterion.claim)
+            .map(|measurement| measurement.value);
+        let met = measured.is_some_and(|measured| criterion.is_met(measured));
+        results.push(CriterionResult { claim: criterion.claim.clone(), measured, met });
+        if !met {
+            break;
+        }
+    }
+    Ok(Some(results))
+}
+
+/// Marks each choice as correct or wrong according to its simulation, and describes the measurements if it has no
+/// explanation. Several choices may be correct. Returns whether the simulated choices include both a correct and a
+/// wrong one.
+///
+/// # Errors
+/// Returns an error if a simulation cannot be run.
+///
+/// # Panics
+/// Panics if a choice has not been validated or the lesson's code panics.
+pub fn mark_choices(model: &dyn LessonModel, question: &mut Question, seed: u64) -> Result<bool, RunError> {
+    let shared = &*question;
+    let all: Vec<_> = std::thread::scope(|scope| {
+        let start = |choice| scope.spawn(move || simulate_choice(model, shared, choice, seed));
+        let threads: Vec<_> = shared.choices.iter().map(start).collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    });
+    let predictions = model.predict();
+    let unit = |claim: &str| {
+        predictions.iter().find(|prediction| prediction.claim == claim).map_or("", |prediction| prediction.unit)
+    };
+    for (choice, outcome) in question.choices.iter_mut().zip(all) {
+        let Some(outcome) = outcome? else { continue };
+        choice.correct = outcome.iter().all(|outcome| outcome.met);
+        if choice.explanation.is_empty() {
+            choice.explanation =
+                outcome.iter().map(|outcome| outcome.describe(unit(&outcome.claim))).collect::<Vec<_>>().join(" ");
+        }
+    }
+    let mut simulated = question.choices.iter().filter(|choice| choice.simulation.is_some());
+    Ok(simulated.clone().any(|choice| choice.correct) && !simulated.all(|choice| choice.correct))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::lesson_file::LessonFile;
+    use super::super::registry::find_builtin;
+
+    #[test]
+    fn invalid_simulations_are_rejected() {
+        let text = find_builtin("retry-storm").unwrap().text;
+        for (from, to, part) in [
+            ("simulation = { variant = \"budget\" }", "", "has no simulation"),
+            ("simulation = { variant = \"budget\" }", "not_simulated = \"it is obvious\"", "has no simulation"),
+            (
+                "simulation = { variant = \"budget\" }",
+                "simulation = { variant = \"bugdet\" }",
+                "did you mean `budget`?",
+            ),
+            ("retries = 5", "retries = 500", "`retries` is 500"),
+            ("retries = 5", "retrys = 5", "unknown field `retrys`"),
+            ("at_least = 95.0\n", "", "has no bound"),
+        ] {
+            assert!(text.contains(from), "the lesson does not contain `{from}`");
+            let message = LessonFile::parse("own.toml", &text.replacen(from, to, 1)).unwrap_err().to_plain_text();
+            assert!(message.starts_with("own.toml:") && message.contains(part), "{part} in:\n{message}");
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The state that the hosts of a run share, and the client that offers the load.
+
+use super::super::claim::Measurement;
+use super::super::evidence::EvidenceTable;
+use super::super::model::{RequestArrival, VariantResults, VariantSetup};
+use super::super::request_tracing;
+use super::super::simulation::{SimulationBuilder, sleep_until};
+use super::requests::{RequestLog, RequestRecord};
+use schism::host::Host;
+use schism::run::RunError;
+use std::cell::{RefCell, RefMut};
+use std::rc::Rc;
+
+/// The shared state of a run of a lesson with parameters `P`. The lesson implements its hosts as methods of this type.
+///
+/// It holds a log `L`, and a `D` for each request. Neither is part of the simulated system.
+pub(crate) struct LessonSim<P, L = (), D = ()> {
+    pub params: P,
+    pub variant: &'static str,
+    pub seed: u64,
+    pub load: Vec<RequestArrival>,
+    log: RefCell<L>,
+    requests: RefCell<Vec<RequestRecord<D>>>,
+}
+
+impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> LessonSim<P, L, D> {
+    /// Prepares a run without hosts. `latency_ms` is the one-way delay between any two hosts.
+    pub(crate) fn deploy(
+        params: &P,
+        setup: &VariantSetup,
+        tick_ms: u64,
+        duration_s: f64,
+        latency_ms: u64,
+    ) -> Deployment<Self> {
+        let VariantSetup { variant, seed, load, faults } = setup.clone();
+        let requests = RefCell::new(
+            load.iter().map(|arrival| RequestRecord { kind: arrival.kind, ..RequestRecord::default() }).collect(),
+        );
+        let sim = Rc::new(LessonSim { params: params.clone(), variant, seed, load, log: RefCell::default(), requests });
+        Deployment {
+            state: sim,
+            builder: SimulationBuilder::new(seed, tick_ms, duration_s, latency_ms).with_faults(&faults),
+        }
+    }
+
+    /// Borrows the lesson's log. The guard must not be held across an `await` or another call of this method.
+    pub(crate) fn log(&self) -> RefMut<'_, L> {
+        self.log.borrow_mut()
+    }
+
+    /// Borrows the lesson's data for the request with the given index. The guard must not be held across an `await`.
+    pub(crate) fn detail(&self, number: usize) -> RefMut<'_, D> {
+        RefMut::map(self.requests.borrow_mut(), |requests| &mut requests[number].detail)
+    }
+
+    /// Returns a copy of the request log.
+    pub(crate) fn requests(&self) -> RequestLog<D> {
+        RequestLog(self.requests.borrow().clone())
+    }
+
+    /// Offers the load in an open loop: each request starts in its own task when it is due, and is traced and logged.
+    /// `request` gets its index in the load and returns whether it was served. Never returns.
+    pub(crate) async fn offer(
+        self: Rc<Self>,
+        host: Host,
+        request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static,
+    ) {
+        self.offer_kinds(host, |_| true, request).await;
+    }
+
+    /// Starts a task for each arrival when it is due, without tracing or logging it. Never returns.
+    pub(crate) async fn spawn_each<F: Future<Output = ()> + 'static>(
+        &self,
+        host: &Host,
+        task: impl Fn(RequestArrival) -> F,
+    ) {
+        for arrival in &self.load {
+            sleep_until(host, arrival.at_us * 1000).await;
+            host.spawn(task(*arrival));
+        }
+        std::future::pending().await
+    }
+
+    /// Offers the load like [`LessonSim::offer`], but only the requests whose kind matches `is_selected`.
+    pub(crate) async fn offer_kinds(
+        self: Rc<Self>,
+        host: Host,
+        is_selected: impl Fn(u32) -> bool,
+        request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static,
+    ) {
+        let request = Rc::new(request);
+        for (number, arrival) in self.load.iter().enumerate().filter(|(_, arrival)| is_selected(arrival.kind)) {
+            sleep_until(&host, arrival.at_us * 1000).await;
+            let (sim, client, request) = (self.clone(), host.clone(), request.clone());
+            host.spawn(async move {
+                sim.requests.borrow_mut()[number].at_ns = client.now_ns();
+                let ok = request_tracing::trace_request(client.clone(), request(&sim, &client, number)).await;
+                let logged = &mut sim.requests.borrow_mut()[number];
+                (logged.ended_ns, logged.ok) = (Some(client.now_ns()), ok);
+            });
+        }
+        std::future::pending().await
+    }
+}
+
+/// A lesson's shared state and the hosts that use it.
+pub(crate) struct Deployment<S> {
+    pub state: Rc<S>,
+    builder: SimulationBuilder,
+}
+
+impl<S: 'static> Deployment<S> {
+    /// Adds a host. `process` is called whenever the host starts.
+    pub(crate) fn host<F: Future<Output = ()> + 'static>(
+        self,
+        name: &str,
+        process: impl Fn(Rc<S>, Host) -> F + 'static,
+    ) -> Self {
+        let sim = self.state.clone();
+        Deployment { builder: self.builder.with_host(name, move |host| process(sim.clone(), host)), ..self }
+    }
+
+    /// Adds `count` hosts; `name` and `process` get the index of each.
+    pub(crate) fn hosts<F: Future<Output = ()> + 'static>(
+        self,
+        count: usize,
+        name: impl Fn(usize) -> String,
+        process: impl Fn(Rc<S>, Host, usize) -> F + Clone + 'static,
+    ) -> Self {
+        (0..count).fold(self, |deployment, index| {
+            let process = process.clone();
+            deployment.host(&name(index), move |sim, host| process(sim, host, index))
+        })
+    }
+
+    /// Runs the simulation, then computes the measurements and evidence.
+    ///
+    /// # Errors
+    /// Returns an error if the simulation cannot be run.
+    pub(crate) fn run(
+        self,
+        measure: fn(&S) -> Vec<Measurement>,
+        evidence: fn(&S) -> Vec<EvidenceTable>,
+    ) -> Result<VariantResults, RunError> {
+        let observed = self.builder.run()?;
+        Ok(VariantResults { measured: measure(&self.state), evidence: evidence(&self.state), ..observed })
+    }
+}

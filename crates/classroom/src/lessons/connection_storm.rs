@@ -1,0 +1,486 @@
+//! The `connection-storm` lesson: a new TCP connection per request versus a connection pool.
+//!
+//! A connection is half-open for one round trip, so lambda new connections per second occupy a = lambda RTT slots of
+//! the SYN queue, and a queue of B slots drops the fraction Erlang-B(B, a) of them. The side that closes first holds
+//! the connection in TIME-WAIT, so P ephemeral ports are exhausted after P / lambda. An application that accepts mu <
+//! lambda connections per second fills its accept queue after B / (lambda - mu).
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components;
+use super::evidence::{EvidenceTable, mean, percent, seconds};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::request_tracing::{self, CallGuard, CallKey};
+use super::simulation::{host_id, period_ns, poisson_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
+use crate::tcp::events::DropCounters;
+use crate::tcp::{RTO, State, TcpError, TcpHandle, TcpSettings, TcpStream};
+use schism::host::Host;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+const PER_REQUEST: &str = "per-request";
+const LONGER_QUEUE: &str = "longer-queue";
+const SLOW_ACCEPT: &str = "slow-accept";
+const FEW_CONNECTIONS: &str = "few-connections";
+const SERVER_CLOSES: &str = "server-closes";
+const RESET: &str = "reset";
+const POOL: &str = "pool";
+
+const LATENCY: &str = "request latency";
+const SYNS_DROPPED: &str = "SYNs dropped";
+const HALF_OPEN: &str = "half-open connections";
+const QUEUE_FULL_AFTER: &str = "accept queue full after";
+const PORTS_EXHAUSTED_AFTER: &str = "ports exhausted after";
+const SERVED_AT_END: &str = "served in time, at the end";
+const CLIENT_TIME_WAIT: &str = "TIME-WAIT at the client";
+const SERVER_TIME_WAIT: &str = "TIME-WAIT at the server";
+
+/// The time within which pooled connections are opened before the storm, in seconds.
+const WARM_UP_S: f64 = 0.8;
+/// The start of the storm, in seconds.
+const STORM_START_S: f64 = 1.0;
+/// The length of the measurement window at the end of the storm, in seconds.
+const FINAL_WINDOW_S: f64 = 0.5;
+/// The interval at which the SYN queue is sampled, in seconds.
+const SAMPLE_INTERVAL_S: f64 = 0.01;
+/// The period covered by one row of the evidence table, in seconds.
+const ROW_S: f64 = 0.4;
+
+const CLIENT: &str = "gateway";
+const API: &str = "api";
+const PORT: u16 = 80;
+/// The first ephemeral port (Linux: `ip_local_port_range`).
+const FIRST_PORT: u16 = 32_768;
+/// The socket buffer size in bytes. Requests and responses are small.
+const BUFFER_BYTES: usize = 256;
+
+/// The lesson's parameters, documented with their symbols in `lessons/connection-storm.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ConnectionStorm {
+    requests_per_s: f64,
+    storm_s: f64,
+    latency_ms: u64,
+    service_ms: f64,
+    timeout_s: f64,
+    syn_backlog: u32,
+    longer_backlog: u32,
+    accept_backlog: u32,
+    accepts_per_s: f64,
+    ports: u16,
+    time_wait_s: f64,
+    pool_size: u32,
+    small_pool_size: u32,
+    tick_ms: u64,
+}
+
+/// Returns the blocking probability of a system with `slots` servers and no waiting room (the Erlang B formula).
+fn erlang_b(slots: u32, load: f64) -> f64 {
+    (1..=slots).fold(1.0, |lost, slots| load * lost / (f64::from(slots) + load * lost))
+}
+
+impl ConnectionStorm {
+    fn round_trip_s(&self) -> f64 {
+        2.0 * self.latency_ms as f64 / 1000.0
+    }
+
+    fn round_trip_ns(&self) -> u64 {
+        2 * self.latency_ms * 1_000_000
+    }
+
+    /// Returns a, the mean number of half-open connections with an unbounded SYN queue.
+    fn half_open(&self) -> f64 {
+        self.requests_per_s * self.round_trip_s()
+    }
+
+    fn pooled_latency_s(&self) -> f64 {
+        self.round_trip_s() + self.service_ms / 1000.0
+    }
+
+    fn unpooled_latency_s(&self) -> f64 {
+        self.round_trip_s() + self.pooled_latency_s()
+    }
+
+    /// Returns the number of connections that a pool needs, which is the mean number of requests in flight.
+    fn required_pool_size(&self) -> f64 {
+        self.requests_per_s * self.pooled_latency_s()
+    }
+
+    fn storm_end_s(&self) -> f64 {
+        STORM_START_S + self.storm_s
+    }
+
+    fn duration_s(&self) -> f64 {
+        self.storm_end_s() + self.timeout_s + 2.0 * self.unpooled_latency_s()
+    }
+
+    /// Returns the variant's pool size, or `None` if it has no pool.
+    fn pool_size_of(&self, variant: &str) -> Option<u32> {
+        match variant {
+            POOL => Some(self.pool_size),
+            FEW_CONNECTIONS => Some(self.small_pool_size),
+            _ => None,
+        }
+    }
+
+    fn settings(&self, variant: &str) -> TcpSettings {
+        let has_longer_backlog = matches!(variant, LONGER_QUEUE | SLOW_ACCEPT | SERVER_CLOSES | RESET);
+        TcpSettings {
+            syn_backlog: if has_longer_backlog { self.longer_backlog } else { self.syn_backlog } as usize,
+            accept_backlog: self.accept_backlog as usize,
+            ports: FIRST_PORT..=FIRST_PORT + (self.ports - 1),
+            time_wait: Duration::from_secs_f64(self.time_wait_s),
+            buffer: BUFFER_BYTES,
+            ..TcpSettings::default()
+        }
+    }
+}
+
+/// Each request records whether it failed for lack of a port.
+type Sim = components::LessonSim<ConnectionStorm, Log, bool>;
+
+/// A sample of the server's TCP stack.
+#[derive(Debug, Clone, Copy, Default)]
+struct StackSample {
+    at_ns: u64,
+    half_open: usize,
+    counts: DropCounters,
+}
+
+#[derive(Default)]
+struct Log {
+    samples: Vec<StackSample>,
+    first_accepted_ns: Option<u64>,
+    /// The number of connections in TIME-WAIT at the end, on the client and on the server.
+    time_wait: [usize; 2],
+}
+
+impl LessonModel for ConnectionStorm {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let spread = |mean: f64| mean + 5.0 * mean.sqrt();
+        let rate = self.requests_per_s;
+        vec![
+            // Clients must time out before the kernel retransmits a dropped SYN.
+            ("timeout_s", 2.0 * self.unpooled_latency_s()..=RTO.as_secs_f64() - 0.1),
+            ("longer_backlog", spread(self.half_open()).ceil()..=8192.0),
+            ("accepts_per_s", 10.0..=0.8 * rate),
+            // The ports must run out before the final window.
+            ("ports", 1000.0..=(rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).clamp(1000.0, 28_232.0)),
+            ("time_wait_s", self.duration_s()..=240.0),
+            ("pool_size", spread(self.required_pool_size()).ceil()..=4000.0),
+            // The pool must be small enough that waits exceed the timeout before the final window.
+            ("small_pool_size", 1.0..=(0.6 * self.required_pool_size()).floor()),
+            ("tick_ms", 1.0..=self.latency_ms.min(5) as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![("last_s", FINAL_WINDOW_S)]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let (relative, percent_points) = (Relative(0.1), Absolute(3.0));
+        let lost = erlang_b(self.syn_backlog, self.half_open());
+        let offered = self.requests_per_s * self.storm_s;
+        let ports = f64::from(self.ports);
+        let opened = (1000.0 * self.unpooled_latency_s(), "ms");
+        for variant in [PER_REQUEST, LONGER_QUEUE, SERVER_CLOSES, RESET] {
+            claims.add(LATENCY, variant, opened, relative, "2 RTT + S: one round trip to connect, one for the request");
+        }
+        claims.add(SYNS_DROPPED, PER_REQUEST, (100.0 * lost, "%"), percent_points, "Erlang-B(B, lambda RTT)");
+        let used = offered * (1.0 - lost);
+        // If the ports run out as well, the two causes cannot be separated.
+        if used < 0.9 * ports {
+            claims.add(
+                SERVED_AT_END,
+                PER_REQUEST,
+                (100.0 * (1.0 - lost), "%"),
+                percent_points,
+                "the requests whose SYN was not dropped",
+            );
+            claims.add(
+                CLIENT_TIME_WAIT,
+                PER_REQUEST,
+                (used, "ports"),
+                relative,
+                "each closed connection stays in TIME-WAIT beyond the storm",
+            );
+        }
+        claims.add(SYNS_DROPPED, LONGER_QUEUE, (0.0, "%"), percent_points, "B well above lambda RTT");
+        claims.add(HALF_OPEN, LONGER_QUEUE, (self.half_open(), "slots"), relative, "lambda RTT (Little's law)");
+        claims.add(
+            PORTS_EXHAUSTED_AFTER,
+            LONGER_QUEUE,
+            (ports / self.requests_per_s, "s"),
+            Relative(0.05),
+            "P / lambda",
+        );
+        claims.add(SERVED_AT_END, LONGER_QUEUE, (0.0, "%"), percent_points, "no port is released until TIME-WAIT ends");
+        claims.add(CLIENT_TIME_WAIT, LONGER_QUEUE, (ports, "ports"), relative, "P");
+        let growing_per_s = self.requests_per_s - self.accepts_per_s;
+        let full_s = f64::from(self.accept_backlog) / growing_per_s;
+        // Arrivals are random, so allow four standard deviations of their count, and at least 10 %.
+        let random = 4.0 * (self.requests_per_s * full_s).sqrt() / f64::from(self.accept_backlog);
+        if random <= 0.15 && full_s < 0.9 * ports / self.requests_per_s {
+            claims.add(QUEUE_FULL_AFTER, SLOW_ACCEPT, (full_s, "s"), Relative(random.max(0.1)), "B / (lambda - mu)");
+        }
+        let useless_s = 1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);
+        if useless_s + FINAL_WINDOW_S < self.storm_s {
+            claims.add(
+                SERVED_AT_END,
+                FEW_CONNECTIONS,
+                (0.0, "%"),
+                percent_points,
+                "N < lambda (RTT + S): the wait grows to T",
+            );
+        }
+        for variant in [SERVER_CLOSES, RESET, POOL] {
+            claims.add(
+                SYNS_DROPPED,
+                variant,
+                (0.0, "%"),
+                percent_points,
+                "B well above the number of half-open connections",
+            );
+            claims.add(SERVED_AT_END, variant, (100.0, "%"), percent_points, "every request gets a port");
+            claims.add(
+                CLIENT_TIME_WAIT,
+                variant,
+                (0.0, "ports"),
+                Absolute(5.0),
+                "the client never sends the first FIN",
+            );
+        }
+        let time_wait = (offered.min(ports), "ports");
+        claims.add(
+            SERVER_TIME_WAIT,
+            SERVER_CLOSES,
+            time_wait,
+            relative,
+            "the side that closes first enters TIME-WAIT, once per port at most",
+        );
+        claims.add(SERVER_TIME_WAIT, RESET, (0.0, "ports"), Absolute(5.0), "a reset skips TIME-WAIT");
+        claims.add(LATENCY, POOL, (1000.0 * self.pooled_latency_s(), "ms"), relative, "RTT + S");
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut load = poisson_arrivals(&mut workload_rng(seed), self.requests_per_s, self.storm_s, 0);
+        load.iter_mut().for_each(|arrival| arrival.at_us += (STORM_START_S * 1e6) as u64);
+        load
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.duration_s(), self.latency_ms)
+            .host(API, Sim::server)
+            .host(CLIENT, Sim::client)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+impl Sim {
+    /// Starts a host's TCP stack and counts its TIME-WAIT connections at the end of the run.
+    fn start_stack(self: &Rc<Self>, host: &Host, side: usize) -> TcpHandle {
+        let tcp =
+            TcpHandle::start(host, self.params.settings(self.variant)).expect("each process starts only one TCP stack");
+        let (task_host, task_tcp, sim) = (host.clone(), tcp.clone(), self.clone());
+        host.spawn(async move {
+            sleep_until(&task_host, secs_to_ns(sim.params.duration_s() - 0.01)).await;
+            sim.log().time_wait[side] = task_tcp.with_stack(|stack, _| stack.count_in_state(State::TimeWait));
+        });
+        tcp
+    }
+
+    async fn server(self: Rc<Self>, host: Host) {
+        let tcp = self.start_stack(&host, 1);
+        host.spawn(self.clone().sample_queues(host.clone(), tcp.clone()));
+        let listener = tcp.listen(PORT);
+        let mut free_ns = 0;
+        loop {
+            let accept_started_ns = host.now_ns();
+            let stream = listener.accept().await;
+            let now_ns = host.now_ns();
+            self.log().first_accepted_ns.get_or_insert(now_ns);
+            host.spawn(self.clone().serve(host.clone(), stream));
+            if self.variant == SLOW_ACCEPT {
+                // Track the exact time per connection, so that the rate is not rounded to timer ticks.
+                let idle_ns = if now_ns > accept_started_ns { now_ns } else { 0 };
+                free_ns = idle_ns.max(free_ns) + secs_to_ns(1.0 / self.params.accepts_per_s);
+                sleep_until(&host, free_ns).await;
+            }
+        }
+    }
+
+    async fn serve(self: Rc<Self>, host: Host, stream: TcpStream) {
+        while let Ok(request) = stream.read().await {
+            if request.is_empty() {
+                return;
+            }
+            let wire = CallKey::Port(host_id(&host, CLIENT), stream.client_port());
+            let (task_host, work) = (host.clone(), Duration::from_secs_f64(self.params.service_ms / 1000.0));
+            request_tracing::handle_in_context(&host, &wire, || async move { task_host.sleep(work).await }).await;
+            if stream.write(b"answer").await.is_err() || self.variant == SERVER_CLOSES {
+                return;
+            }
+        }
+    }
+
+    /// Samples the server's queues periodically.
+    async fn sample_queues(self: Rc<Self>, host: Host, tcp: TcpHandle) {
+        for sample in 0.. {
+            sleep_until(&host, secs_to_ns(STORM_START_S + f64::from(sample) * SAMPLE_INTERVAL_S)).await;
+            let (half_open, counts) = tcp.with_stack(|stack, _| (stack.queue_lengths(PORT).0, stack.counters()));
+            self.log().samples.push(StackSample { at_ns: host.now_ns(), half_open, counts });
+        }
+    }
+
+    async fn client(self: Rc<Self>, host: Host) {
+        let tcp = self.start_stack(&host, 0);
+        let pool_size = self.params.pool_size_of(self.variant).unwrap_or_default();
+        let pool = Rc::new(Pool { free: Semaphore::new(0), idle: RefCell::default() });
+        for number in 0..pool_size {
+            let (pool, tcp, task_host) = (pool.clone(), tcp.clone(), host.clone());
+            host.spawn(async move {
+                sleep_until(&task_host, secs_to_ns(WARM_UP_S * f64::from(number) / f64::from(pool_size))).await;
+                let stream =
+                    tcp.connect(host_id(&task_host, API), PORT).await.expect("connections succeed during warm-up");
+                pool.put(stream);
+            });
+        }
+        self.offer(host, async move |sim, host, number| sim.request(host, &tcp, &pool, number).await).await;
+    }
+
+    async fn request(&self, host: &Host, tcp: &TcpHandle, pool: &Pool, number: usize) -> bool {
+        let at_ns = host.now_ns();
+        let result = if self.params.pool_size_of(self.variant).is_some() {
+            // A request that has been sent is never abandoned, so that its connection can be reused.
+            request_tracing::begin_span(host, SpanKind::Queueing, "waits for a pooled connection");
+            match with_timeout(self.params.timeout_s, pool.take()).await {
+                Some(stream) => self.send_request(host, &stream).await.inspect(|()| pool.put(stream)),
+                None => Err(TcpError::TimedOut),
+            }
+        } else {
+            let opened = async {
+                let handshake =
+                    CallGuard::begin(host, None, "SYN sent: connecting to the api", self.params.round_trip_ns());
+                let stream = tcp.connect(host_id(host, API), PORT).await?;
+                handshake.complete();
+                self.send_request(host, &stream).await?;
+                match self.variant {
+                    RESET => stream.abort(),
+                    // The FIN arrives with the response or immediately after it.
+                    SERVER_CLOSES => {
+                        request_tracing::begin_span(host, SpanKind::Idle, "waits for the server to close");
+                        drop(stream.read().await?);
+                    }
+                    _ => {}
+                }
+                Ok(())
+            };
+            with_timeout(self.params.timeout_s, opened).await.unwrap_or(Err(TcpError::TimedOut))
+        };
+        *self.detail(number) = result == Err(TcpError::NoPort);
+        result.is_ok() && host.now_ns() - at_ns <= secs_to_ns(self.params.timeout_s)
+    }
+
+    async fn send_request(&self, host: &Host, stream: &TcpStream) -> Result<(), TcpError> {
+        let wire = Some(CallKey::Port(host.id(), stream.client_port()));
+        let leg = CallGuard::begin(host, wire, "established: request to the api", self.params.round_trip_ns() / 2);
+        stream.write(b"question").await?;
+        let response = stream.read().await?;
+        leg.complete();
+        if response.is_empty() { Err(TcpError::Closed) } else { Ok(()) }
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (p, log, requests) = (&self.params, self.log(), self.requests());
+        let took_ms: f64 = requests.latencies_ns().map(|ns| ns as f64 / 1e6).sum();
+        let dropped = log.samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
+        let no_port = requests.filter(|request| request.detail);
+        let no_port_ns = no_port.iter().map(|request| request.at_ns).min();
+        // The steady state lasts from the second round trip until the ports run out.
+        let steady =
+            secs_to_ns(STORM_START_S + 2.0 * p.round_trip_s())..no_port_ns.unwrap_or(secs_to_ns(p.storm_end_s()));
+        let half_open =
+            log.samples.iter().filter(|sample| steady.contains(&sample.at_ns)).map(|sample| sample.half_open as u64);
+        let full = log.samples.iter().find(|sample| sample.counts.accept_queue_full > 0);
+        let full_ns = full.zip(log.first_accepted_ns).map(|(sample, from_ns)| sample.at_ns - from_ns);
+        vec![
+            Measurement::new(LATENCY, took_ms / requests.served().count() as f64),
+            Measurement::new(SYNS_DROPPED, percent(dropped as usize, requests.count() - no_port.count())),
+            Measurement::new(HALF_OPEN, mean(half_open)),
+            Measurement::new(QUEUE_FULL_AFTER, seconds(full_ns)),
+            Measurement::new(
+                PORTS_EXHAUSTED_AFTER,
+                no_port_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - STORM_START_S),
+            ),
+            Measurement::new(
+                SERVED_AT_END,
+                requests.offered((p.storm_end_s() - FINAL_WINDOW_S, p.duration_s())).percent_served(),
+            ),
+            Measurement::new(CLIENT_TIME_WAIT, log.time_wait[0] as f64),
+            Measurement::new(SERVER_TIME_WAIT, log.time_wait[1] as f64),
+        ]
+    }
+
+    /// Builds a table of the counters of both hosts.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let (log, requests) = (self.log(), self.requests());
+        let header = ["s", "requests", "served in time", "median ms", "half open", "SYNs dropped", "no port"];
+        let mut table = EvidenceTable::new("gateway requests and server counters", &header);
+        for row in 0..(self.params.storm_s / ROW_S).floor() as u32 {
+            let period_s = (STORM_START_S + f64::from(row) * ROW_S, STORM_START_S + f64::from(row + 1) * ROW_S);
+            let samples: Vec<&StackSample> =
+                log.samples.iter().filter(|sample| period_ns(period_s).contains(&sample.at_ns)).collect();
+            let dropped = |sample: Option<&&StackSample>| sample.map_or(0, |sample| sample.counts.syn_queue_full);
+            let dropped = dropped(samples.last()) - dropped(samples.first());
+            let half_open = samples.last().map_or(0, |sample| sample.half_open);
+            let (at, offered) = (format!("{:.1}", f64::from(row) * ROW_S), requests.offered(period_s));
+            let (served, no_port) = (offered.served().count(), offered.filter(|request| request.detail).count());
+            table.push_cells(&[
+                &at,
+                &offered.count(),
+                &served,
+                &offered.latency_ms(0.5),
+                &half_open,
+                &dropped,
+                &no_port,
+            ]);
+        }
+        vec![table]
+    }
+}
+
+/// A connection pool that serves waiters in FIFO order.
+struct Pool {
+    free: Semaphore,
+    idle: RefCell<Vec<TcpStream>>,
+}
+
+impl Pool {
+    async fn take(&self) -> TcpStream {
+        self.free.acquire().await.expect("the semaphore is never closed").forget();
+        self.idle.borrow_mut().pop().expect("each permit has an idle connection")
+    }
+
+    fn put(&self, stream: TcpStream) {
+        self.idle.borrow_mut().push(stream);
+        self.free.add_permits(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn erlang_b_matches_published_tables() {
+        for (slots, load, lost) in [(1, 1.0, 0.5), (2, 1.0, 0.2), (128, 500.0, 0.745), (512, 500.0, 0.0213)] {
+            assert!((erlang_b(slots, load) - lost).abs() < 5e-4, "{slots}, {load}: {}", erlang_b(slots, load));
+        }
+    }
+}

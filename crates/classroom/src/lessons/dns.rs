@@ -1,0 +1,165 @@
+//! DNS over simulated datagrams. Messages are encoded by hickory. Servers, retries and caches are implemented here,
+//! because hickory's cache uses the real clock, on which a simulated TTL never expires.
+
+use super::request_tracing::{self, CallGuard, CallKey};
+use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::rdata::{A, NS};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
+use rand::RngExt;
+use schism::host::Host;
+pub(crate) use schism::host::address::{host_address, host_at_address};
+use schism::trace::HostId;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The port of every server.
+const PORT: u16 = 53;
+/// The maximum number of delegations followed for one name.
+const MAX_DELEGATIONS: usize = 4;
+
+/// A name server's response to a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DnsResponse {
+    /// The name's address and its TTL in seconds.
+    Address(Ipv4Addr, u32),
+    /// A referral to the server at this address, and its TTL in seconds.
+    Delegation(Ipv4Addr, u32),
+    /// A server failure (`SERVFAIL`).
+    Failure,
+}
+
+fn encode(message: &Message) -> Vec<u8> {
+    message.to_vec().expect("a message with one question always encodes")
+}
+
+fn encode_query(id: u16, name: &str) -> Vec<u8> {
+    let mut message = Message::new(id, MessageType::Query, OpCode::Query);
+    message.add_query(Query::query(Name::from_ascii(name).expect("names are ASCII"), RecordType::A));
+    encode(&message)
+}
+
+fn encode_response(request: &Message, name: &Name, answer: DnsResponse) -> Vec<u8> {
+    let mut message = Message::response(request.metadata.id, OpCode::Query);
+    message.add_queries(request.queries.iter().cloned());
+    match answer {
+        DnsResponse::Address(address, ttl_s) => {
+            message.add_answer(Record::from_rdata(name.clone(), ttl_s, RData::A(A(address))));
+        }
+        DnsResponse::Delegation(server, ttl_s) => {
+            let zone = name.base_name();
+            let glue = Name::from_ascii("ns.").and_then(|ns| ns.append_domain(&zone)).unwrap_or_else(|_| zone.clone());
+            message.add_authority(Record::from_rdata(zone, ttl_s, RData::NS(NS(glue.clone()))));
+            message.add_additional(Record::from_rdata(glue, ttl_s, RData::A(A(server))));
+        }
+        DnsResponse::Failure => message.metadata.response_code = ResponseCode::ServFail,
+    }
+    encode(&message)
+}
+
+fn decode_response(message: &Message) -> DnsResponse {
+    let first_address = |records: &[Record]| {
+        records.iter().find_map(|record| match &record.data {
+            RData::A(A(address)) => Some((*address, record.ttl)),
+            _ => None,
+        })
+    };
+    if message.metadata.response_code != ResponseCode::NoError {
+        return DnsResponse::Failure;
+    }
+    match (first_address(&message.answers), first_address(&message.additionals)) {
+        (Some((address, ttl_s)), _) => DnsResponse::Address(address, ttl_s),
+        (None, Some((server, ttl_s))) => DnsResponse::Delegation(server, ttl_s),
+        (None, None) => DnsResponse::Failure,
+    }
+}
+
+/// Sends one query from a new socket. Returns `None` on timeout.
+pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Duration) -> Option<DnsResponse> {
+    let socket = host.bind_datagram_socket(None).ok()?;
+    let id = host.with_rng(|rng| rng.random());
+    let (label, one_way_ns) =
+        (format!("DNS query to {}", host.fabric().name(server)), host.fabric().one_way_latency(host.id(), server));
+    let leg =
+        CallGuard::begin(host, Some(CallKey::Port(host.id(), socket.port())), &label, one_way_ns.as_nanos() as u64);
+    socket.send(&encode_query(id, name), (server, PORT));
+    let answer = async {
+        loop {
+            let datagram = socket.receive().await;
+            match Message::from_vec(&datagram.bytes) {
+                Ok(message) if message.metadata.id == id && datagram.from == (server, PORT) => {
+                    return decode_response(&message);
+                }
+                _ => {}
+            }
+        }
+    };
+    let answer = tokio::time::timeout(timeout, answer).await.ok();
+    if answer.is_some() {
+        leg.complete();
+    }
+    answer
+}
+
+/// Serves queries forever, each in its own task.
+pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> DnsResponse + 'static) {
+    let handler = Rc::new(handler);
+    let socket = Rc::new(host.bind_datagram_socket(Some(PORT)).expect("the DNS port is free"));
+    loop {
+        let datagram = socket.receive().await;
+        let Ok(request) = Message::from_vec(&datagram.bytes) else { continue };
+        let Some(name) = request.queries.first().map(|query| query.name().clone()) else { continue };
+        let (from, port) = datagram.from;
+        let (handler, server, ascii) = (handler.clone(), host.clone(), name.to_ascii());
+        let answer = request_tracing::handle_in_context(&host, &CallKey::Port(from, port), || async move {
+            handler(&server, ascii).await
+        });
+        let socket = socket.clone();
+        host.spawn(async move { socket.send(&encode_response(&request, &name, answer.await), datagram.from) });
+    }
+}
+
+/// An iterative resolver that starts at the root and remembers the authoritative server.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct IterativeResolver {
+    /// The server to query first.
+    server: HostId,
+}
+
+impl IterativeResolver {
+    /// Creates a resolver that knows only the root server.
+    pub(crate) fn from_root(root: HostId) -> IterativeResolver {
+        IterativeResolver { server: root }
+    }
+
+    /// Follows delegations and returns the name's address and its TTL in seconds, or `None` on timeout or failure.
+    pub(crate) async fn resolve(&mut self, host: &Host, name: &str, timeout: Duration) -> Option<(Ipv4Addr, u32)> {
+        for _ in 0..=MAX_DELEGATIONS {
+            match query(host, self.server, name, timeout).await? {
+                DnsResponse::Address(address, ttl_s) => return Some((address, ttl_s)),
+                DnsResponse::Delegation(server, _) => self.server = host_at_address(server),
+                DnsResponse::Failure => return None,
+            }
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_round_trip() {
+        let name = Name::from_ascii("www.shop.example.").unwrap();
+        let request = Message::from_vec(&encode_query(7, "www.shop.example.")).unwrap();
+        assert_eq!((request.metadata.id, request.queries[0].name()), (7, &name));
+        let server = host_address(HostId(300));
+        for answer in [DnsResponse::Address(server, 60), DnsResponse::Delegation(server, 86_400), DnsResponse::Failure]
+        {
+            let message = Message::from_vec(&encode_response(&request, &name, answer)).unwrap();
+            assert_eq!((message.metadata.id, decode_response(&message)), (7, answer));
+        }
+        assert_eq!(host_at_address(server), HostId(300));
+    }
+}

@@ -1,0 +1,529 @@
+//! The `dns-failover` lesson: a service moves to a new address, and DNS caches keep sending clients to the old one.
+//!
+//! A client that makes r requests per second and caches for TTL is a renewal process: it resolves the name, keeps the
+//! record for TTL, and resolves it again on the next request, 1 / r later on average. It therefore holds a record for a
+//! fraction r TTL / (1 + r TTL) of the time, and one with more than t left to live for a fraction r (TTL - t) / (1 + r
+//! TTL).
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components;
+use super::dns::{self, DnsResponse, IterativeResolver, host_address, host_at_address};
+use super::evidence::{EvidenceTable, percentile, seconds};
+use super::http::{HttpConnection, HttpResponse, get, get_ok, serve};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::request_tracing;
+use super::simulation::{
+    assign_random_kinds, blackhole, host_id, poisson_arrivals, sleep_until, timed_fault, with_timeout, workload_rng,
+};
+use hyper::StatusCode;
+use rand::RngExt;
+use schism::host::Host;
+use schism::rng;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use schism::trace::HostId;
+use serde::{Deserialize, Serialize};
+use std::cell::{Cell, RefCell};
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::time::Duration;
+
+const TTL_HOUR: &str = "ttl-hour";
+const TTL_MINUTE: &str = "ttl-minute";
+const LOWERED_IN_TIME: &str = "lowered-in-time";
+const LOWERED_LATE: &str = "lowered-late";
+const RESOLVER: &str = "one-resolver";
+const KEEP_ALIVE: &str = "keep-alive";
+const BALANCER: &str = "balancer";
+const DEAD_ADDRESS: &str = "dead-address";
+const DEAD_BEHIND_BALANCER: &str = "dead-behind-balancer";
+
+const STALE_REQUESTS: &str = "requests to the old address after TTL / 2";
+const LAST_STALE_REQUEST: &str = "last request to the old address";
+const QUERIES: &str = "authoritative queries";
+const FAILED: &str = "requests that failed after the move";
+const FAILURE_LATENCY: &str = "latency of a failed request";
+
+/// The name of the service that moves.
+const NAME: &str = "www.shop.example.";
+/// The DNS timeout of clients and resolvers.
+const DNS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The TTL of delegations, in seconds.
+const DELEGATION_TTL_S: u32 = 86_400;
+/// The half-width of the window in which stale requests are measured, in lesson minutes.
+const HALF_WINDOW_S: f64 = 5.0;
+
+/// The lesson's parameters, documented with their symbols in `lessons/dns-failover.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DnsFailover {
+    clients: u32,
+    requests_per_min: f64,
+    old_ttl_min: u32,
+    new_ttl_min: u32,
+    late_fraction: f64,
+    move_at_min: f64,
+    check_interval_min: f64,
+    failed_checks: u32,
+    check_timeout_min: f64,
+    balancer_timeout_min: f64,
+    timeout_min: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+/// One minute of the lesson is one simulated second. Names that end in `min` are in lesson time, and the same values
+/// are passed to the simulator as seconds (`s`).
+impl DnsFailover {
+    fn old_ttl_s(&self) -> f64 {
+        f64::from(self.old_ttl_min)
+    }
+
+    /// Returns the TTL that the authoritative server hands out at time `t_s`.
+    fn ttl_s(&self, variant: &str, t_s: f64) -> u32 {
+        let lowered_s = match variant {
+            TTL_HOUR | RESOLVER | DEAD_ADDRESS => f64::INFINITY,
+            LOWERED_IN_TIME => self.move_at_min - self.old_ttl_s(),
+            LOWERED_LATE => self.move_at_min - self.late_fraction * self.old_ttl_s(),
+            _ => f64::NEG_INFINITY,
+        };
+        if t_s < lowered_s { self.old_ttl_min } else { self.new_ttl_min }
+    }
+
+    /// Returns the fraction of caches that hold a record with more than `remaining_s` left to live.
+    fn cached_fraction(&self, ttl_s: f64, remaining_s: f64) -> f64 {
+        self.requests_per_min * (ttl_s - remaining_s).max(0.0) / (1.0 + self.requests_per_min * ttl_s)
+    }
+
+    /// Returns the mean time that the load balancer takes to remove an unresponsive backend.
+    fn detection_time_s(&self) -> f64 {
+        (f64::from(self.failed_checks) - 0.5) * self.check_interval_min + self.check_timeout_min
+    }
+
+    fn one_way_s(&self) -> f64 {
+        self.latency_ms as f64 / 1000.0
+    }
+
+    /// Adds the predictions for an old server that crashes at the move and neither responds nor refuses connections.
+    fn predict_crashed(&self, claims: &mut Predictions) {
+        let (old_s, per_s) = (self.old_ttl_s(), f64::from(self.clients) * self.requests_per_min);
+        let failed = per_s * self.requests_per_min * old_s.powi(2) / 2.0 / (1.0 + self.requests_per_min * old_s);
+        let rationale =
+            "summed over all minutes, c r x r TTL^2 / 2 / (1 + r TTL), whether the server is down or refuses";
+        for variant in [TTL_HOUR, DEAD_ADDRESS] {
+            claims.add(FAILED, variant, (failed, "lost"), Relative(0.15), rationale);
+        }
+        let rationale = "one round trip to connect and one for the 503";
+        claims.add(FAILURE_LATENCY, TTL_HOUR, (4.0 * self.one_way_s(), "min"), Relative(0.15), rationale);
+        let rationale = "no response arrives, so the client waits for its timeout";
+        claims.add(FAILURE_LATENCY, DEAD_ADDRESS, (self.timeout_min, "min"), Relative(0.15), rationale);
+        let noticed = (self.detection_time_s(), "min");
+        let width = self.check_interval_min / 2.0 + 6.0 * self.one_way_s();
+        let rationale = "the midpoint of (k - 1) I + tau and k I + tau";
+        claims.add(LAST_STALE_REQUEST, DEAD_BEHIND_BALANCER, noticed, Absolute(width), rationale);
+        // Four round trips for the lookup, and two for each of three servers.
+        let network_s = 20.0 * self.one_way_s();
+        if self.balancer_timeout_min + network_s < self.timeout_min {
+            let rationale = "the load balancer times out before its clients and retries on the other server";
+            claims.add(FAILED, DEAD_BEHIND_BALANCER, (0.0, "lost"), Absolute(1.0), rationale);
+        } else if self.balancer_timeout_min > self.timeout_min {
+            let rationale = "clients time out before the load balancer: c r until its health checks fail";
+            let within = Absolute(per_s * width + 0.15 * per_s * noticed.0);
+            claims.add(FAILED, DEAD_BEHIND_BALANCER, (per_s * noticed.0, "lost"), within, rationale);
+        }
+    }
+
+    fn duration_s(&self) -> f64 {
+        self.move_at_min + self.old_ttl_s() + 3.0
+    }
+}
+
+/// Each request records whether it went to the old address, which is stale after the move.
+type Sim = components::LessonSim<DnsFailover, Log, bool>;
+
+/// The observations recorded during a run.
+#[derive(Default)]
+struct Log {
+    /// The times of queries to the authoritative server.
+    queries_s: Vec<f64>,
+    /// The times at which the load balancer forwarded a request to the old address.
+    forwarded_to_old_s: Vec<f64>,
+    /// The sampled cache entries: whether the address is the old one, and the remaining TTL in seconds.
+    cache_samples: Vec<Option<(bool, f64)>>,
+}
+
+impl LessonModel for DnsFailover {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        vec![
+            ("new_ttl_min", 1.0..=self.old_ttl_s()),
+            ("move_at_min", self.old_ttl_s()..=2000.0),
+            ("check_timeout_min", 5.0 * self.one_way_s()..=self.check_interval_min),
+            ("balancer_timeout_min", 5.0 * self.one_way_s()..=5.0),
+            ("timeout_min", 20.0 * self.one_way_s()..=5.0),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![("around_s", HALF_WINDOW_S)]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let (old_s, half_s) = (self.old_ttl_s(), self.old_ttl_s() / 2.0);
+        let clients = f64::from(self.clients);
+        let none = Absolute(1.0);
+        let share = |share: f64| (100.0 * share, "%");
+        // Allow 15 % or 3.3 standard errors of the sampling noise, whichever is larger.
+        let active_clients = clients * (1.0 - (-self.requests_per_min * 2.0 * HALF_WINDOW_S).exp());
+        let sampling_tolerance =
+            |share: f64, min: f64| Absolute(100.0 * min.max(3.3 * (share * (1.0 - share) / active_clients).sqrt()));
+        let rationale = "r (TTL - t) / (1 + r TTL), t = TTL / 2";
+        let holding = self.cached_fraction(old_s, half_s);
+        for variant in [TTL_HOUR, DEAD_ADDRESS] {
+            claims.add(STALE_REQUESTS, variant, share(holding), sampling_tolerance(holding, 0.15 * holding), rationale);
+        }
+        let late_s = half_s + self.late_fraction * old_s;
+        let rationale = "only records cached before the TTL was lowered live this long: r (TTL - a - t) / (1 + r TTL)";
+        let holding = self.cached_fraction(old_s, late_s);
+        claims.add(
+            STALE_REQUESTS,
+            LOWERED_LATE,
+            share(holding),
+            sampling_tolerance(holding, 0.15 * holding),
+            rationale,
+        );
+        // The resolver looks the name up at 0, TTL, 2 TTL, ...
+        let flip_s = (self.move_at_min / old_s).ceil() * old_s - self.move_at_min;
+        let rationale = "all clients share one cached record and switch when it expires";
+        let before = if half_s + HALF_WINDOW_S < flip_s { 1.0 } else { 0.0 };
+        if (half_s - flip_s).abs() > HALF_WINDOW_S {
+            claims.add(STALE_REQUESTS, RESOLVER, share(before), none, rationale);
+        }
+        // A client whose first request comes after the move uses the new address.
+        let known = 1.0 - (-self.requests_per_min * self.move_at_min).exp();
+        let rationale = "an open connection needs no DNS lookup";
+        claims.add(STALE_REQUESTS, KEEP_ALIVE, share(known), sampling_tolerance(known, 0.02), rationale);
+        let rationale = "no cached record lives that long";
+        for variant in [TTL_MINUTE, LOWERED_IN_TIME] {
+            claims.add(STALE_REQUESTS, variant, share(0.0), none, rationale);
+        }
+        for variant in [BALANCER, DEAD_BEHIND_BALANCER] {
+            claims.add(STALE_REQUESTS, variant, share(0.0), none, "the load balancer's address never changes");
+        }
+        claims.add(
+            LAST_STALE_REQUEST,
+            TTL_HOUR,
+            (old_s, "min"),
+            Relative(0.1),
+            "TTL: some client resolved the name just before the move",
+        );
+        claims.add(
+            LAST_STALE_REQUEST,
+            RESOLVER,
+            (flip_s, "min"),
+            Relative(0.1),
+            "when the shared cached record expires",
+        );
+        let checks = f64::from(self.failed_checks);
+        // A health check's result takes one one-way delay to arrive. A request starts five one-way delays before the
+        // load balancer routes it: two for the lookup, and three to connect and send.
+        let network_s = 4.0 * self.latency_ms as f64 / 1000.0;
+        let detected = ((checks - 0.5) * self.check_interval_min - network_s, "min");
+        let width = Absolute(self.check_interval_min / 2.0 + 6.0 * self.latency_ms as f64 / 1000.0);
+        claims.add(
+            LAST_STALE_REQUEST,
+            BALANCER,
+            detected,
+            width,
+            "the midpoint of (k - 1) I and k I, minus two round trips",
+        );
+        for (variant, ttl_s) in [(TTL_HOUR, old_s), (TTL_MINUTE, f64::from(self.new_ttl_min))] {
+            let queries = clients * self.requests_per_min / (1.0 + self.requests_per_min * ttl_s);
+            claims.add(QUERIES, variant, (queries, "1/min"), Relative(0.15), "clients x r / (1 + r TTL)");
+        }
+        self.predict_crashed(claims);
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let load =
+            poisson_arrivals(&mut stream, self.requests_per_min * f64::from(self.clients), self.duration_s() - 1.0, 0);
+        // Splitting a Poisson process at random gives each client a Poisson process.
+        assign_random_kinds(load, &mut stream, self.clients)
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let mut setup = setup.clone();
+        if [DEAD_ADDRESS, DEAD_BEHIND_BALANCER].contains(&setup.variant) {
+            setup.faults.push(timed_fault(self.move_at_min, self.old_ttl_s() + 3.0, blackhole("old")));
+        }
+        Sim::deploy(self, &setup, self.tick_ms, self.duration_s(), self.latency_ms)
+            .host("root", |_, host| delegate(host, "tld"))
+            .host("tld", |_, host| delegate(host, "authority"))
+            .host("authority", Sim::authority)
+            .host("old", Sim::backend)
+            .host("new", Sim::backend)
+            .host("balancer", Sim::balancer)
+            .host("resolver", |_, host| resolver(host))
+            .host("clients", Sim::clients)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+/// Runs a name server that delegates every query to the host `to`.
+async fn delegate(host: Host, to: &'static str) {
+    dns::serve(host, async move |host, _| DnsResponse::Delegation(host_address(host_id(host, to)), DELEGATION_TTL_S))
+        .await;
+}
+
+fn now_s(host: &Host) -> f64 {
+    host.now_ns() as f64 / 1e9
+}
+
+/// The DNS cache of a client or resolver, for a single name.
+struct Cache {
+    /// The address and its expiry time in seconds.
+    entry: Cell<Option<(Ipv4Addr, f64)>>,
+    resolver: Cell<IterativeResolver>,
+}
+
+impl Cache {
+    fn new(host: &Host, entry: Option<(Ipv4Addr, f64)>) -> Cache {
+        Cache { entry: Cell::new(entry), resolver: Cell::new(IterativeResolver::from_root(host_id(host, "root"))) }
+    }
+
+    /// Returns the address and its remaining TTL in seconds, unless the entry has expired.
+    fn get(&self, host: &Host) -> Option<(Ipv4Addr, f64)> {
+        let (address, ends_s) = self.entry.get()?;
+        (ends_s > now_s(host)).then(|| (address, ends_s - now_s(host)))
+    }
+
+    /// Resolves the name and caches the delegations.
+    async fn resolve(&self, host: &Host) -> Option<(Ipv4Addr, u32)> {
+        let mut recursion = self.resolver.get();
+        let found = recursion.resolve(host, NAME, DNS_TIMEOUT).await?;
+        self.resolver.set(recursion);
+        Some(found)
+    }
+}
+
+/// Runs a caching resolver that all clients share.
+async fn resolver(host: Host) {
+    let cache = Cache::new(&host, None);
+    dns::serve(host, async move |host, _| {
+        if let Some((address, left_s)) = cache.get(host) {
+            request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
+            return DnsResponse::Address(address, left_s as u32);
+        }
+        let Some((address, ttl_s)) = cache.resolve(host).await else { return DnsResponse::Failure };
+        cache.entry.set(Some((address, now_s(host) + f64::from(ttl_s))));
+        DnsResponse::Address(address, ttl_s)
+    })
+    .await;
+}
+
+struct Client {
+    cache: Cache,
+    connection: RefCell<Option<HttpConnection>>,
+}
+
+impl Sim {
+    fn has_moved(&self, host: &Host) -> bool {
+        now_s(host) >= self.params.move_at_min
+    }
+
+    /// Returns the currently published address.
+    fn published(&self, host: &Host) -> Ipv4Addr {
+        let server = match self.variant {
+            BALANCER | DEAD_BEHIND_BALANCER => "balancer",
+            _ if self.has_moved(host) => "new",
+            _ => "old",
+        };
+        host_address(host_id(host, server))
+    }
+
+    async fn authority(self: Rc<Self>, host: Host) {
+        dns::serve(host, async move |host, _| {
+            self.log().queries_s.push(now_s(host));
+            DnsResponse::Address(self.published(host), self.params.ttl_s(self.variant, now_s(host)))
+        })
+        .await;
+    }
+
+    /// Runs a backend that responds with its own name.
+    async fn backend(self: Rc<Self>, host: Host) {
+        serve(host, async move |host, _| {
+            let is_gone = host.name() == "old" && self.has_moved(host);
+            let status = if is_gone { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+            HttpResponse { status, body: host.name().to_string().into() }
+        })
+        .await;
+    }
+
+    /// Runs a load balancer that forwards requests to the backend that passes its health checks.
+    async fn balancer(self: Rc<Self>, host: Host) {
+        let checks = host.spawn(self.clone().check_until_failed(host.clone()));
+        serve(host, async move |host, _| {
+            let backend = if checks.is_finished() { "new" } else { "old" };
+            if backend == "old" {
+                self.log().forwarded_to_old_s.push(now_s(host));
+            }
+            // Error responses are passed through. Only a timeout causes a retry on the other backend.
+            let reply = match with_timeout(self.params.balancer_timeout_min, get(host, backend, "/")).await {
+                Some(reply) => reply,
+                None => get(host, "new", "/").await,
+            };
+            reply.unwrap_or(HttpResponse::from_status(StatusCode::BAD_GATEWAY))
+        })
+        .await;
+    }
+
+    /// Health-checks the old backend, and returns after the configured number of consecutive failures.
+    async fn check_until_failed(self: Rc<Self>, host: Host) {
+        let interval = Duration::from_secs_f64(self.params.check_interval_min);
+        host.sleep(interval.mul_f64(host.with_rng(|rng| rng.random_range(0.0..1.0)))).await;
+        let (mut failed, mut next_ns) = (0, host.now_ns());
+        while failed < self.params.failed_checks {
+            sleep_until(&host, next_ns).await;
+            next_ns += interval.as_nanos() as u64;
+            failed =
+                if get_ok(&host, "old", "/", self.params.check_timeout_min).await.is_some() { 0 } else { failed + 1 };
+        }
+    }
+
+    /// Creates a client whose cache is in the steady state.
+    fn steady_state_client(&self, host: &Host, number: u32) -> Client {
+        let ttl_s = f64::from(self.params.ttl_s(self.variant, 0.0));
+        let sample = |purpose: u64| rng::hash(self.seed, &[number.into(), purpose]);
+        let left_s = ttl_s * rng::scale_below(sample(1), 1 << 32) as f64 / (1u64 << 32) as f64;
+        let holds = self.variant != RESOLVER
+            && rng::bernoulli(sample(0), (self.params.cached_fraction(ttl_s, 0.0) * 1e6) as u32);
+        Client {
+            cache: Cache::new(host, holds.then_some((self.published(host), left_s))),
+            connection: RefCell::new(None),
+        }
+    }
+
+    async fn clients(self: Rc<Self>, host: Host) {
+        let clients: Rc<[Client]> =
+            (0..self.params.clients).map(|number| self.steady_state_client(&host, number)).collect();
+        host.spawn(self.clone().inspect(host.clone(), clients.clone()));
+        self.offer(host, async move |sim, host, number| {
+            let (client, target) = (&clients[sim.load[number].kind as usize], Cell::new(None));
+            let reply = with_timeout(sim.params.timeout_min, sim.send_request(host, client, &target)).await.flatten();
+            *sim.detail(number) =
+                reply.as_ref().map_or(target.get() == Some(host_id(host, "old")), |reply| reply.body == "old");
+            reply.is_some_and(|reply| reply.status == StatusCode::OK)
+        })
+        .await;
+    }
+
+    /// Samples some clients' caches shortly after the move.
+    async fn inspect(self: Rc<Self>, host: Host, clients: Rc<[Client]>) {
+        host.sleep(Duration::from_secs_f64(self.params.move_at_min + self.params.old_ttl_s() / 6.0)).await;
+        let old = host_address(host_id(&host, "old"));
+        let entry = |client: &Client| client.cache.get(&host).map(|(address, left_s)| (address == old, left_s));
+        self.log().cache_samples = clients.iter().take(6).map(entry).collect();
+    }
+
+    /// Sends a request, and sets `target` to the server as soon as it is known.
+    async fn send_request(&self, host: &Host, client: &Client, target: &Cell<Option<HostId>>) -> Option<HttpResponse> {
+        let cached = client.connection.borrow_mut().take();
+        let is_reused = cached.is_some();
+        let mut connection = match cached {
+            Some(connection) => {
+                request_tracing::annotate(host, SpanKind::Distance, "connection reused: no DNS lookup");
+                connection
+            }
+            None => {
+                let server = host_at_address(self.look_up(host, client).await?);
+                target.set(Some(server));
+                HttpConnection::open(host, host.fabric().name(server)).await.ok()?
+            }
+        };
+        let reply = connection.get("/").await.ok();
+        // A connection opened for a concurrent request does not replace the persistent one.
+        let mut slot = client.connection.borrow_mut();
+        if self.variant == KEEP_ALIVE && connection.is_open() && (is_reused || slot.is_none()) {
+            *slot = Some(connection);
+        }
+        reply
+    }
+
+    async fn look_up(&self, host: &Host, client: &Client) -> Option<Ipv4Addr> {
+        let t_s = now_s(host);
+        if let Some((address, left_s)) = client.cache.get(host) {
+            request_tracing::annotate(
+                host,
+                SpanKind::Processing,
+                &format!("client cache hit, remaining TTL {left_s:.1}"),
+            );
+            return Some(address);
+        }
+        let (address, ttl_s) = if self.variant == RESOLVER {
+            match dns::query(host, host_id(host, "resolver"), NAME, 4 * DNS_TIMEOUT).await? {
+                DnsResponse::Address(address, ttl_s) => (address, ttl_s),
+                DnsResponse::Delegation(..) | DnsResponse::Failure => return None,
+            }
+        } else {
+            client.cache.resolve(host).await?
+        };
+        client.cache.entry.set(Some((address, t_s + f64::from(ttl_s))));
+        Some(address)
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (p, log) = (&self.params, self.log());
+        let ended = self.requests().filter(|request| request.ended_ns.is_some());
+        let measured_at_s = p.move_at_min + p.old_ttl_s() / 2.0;
+        let near = ended.filter(|request| (request.at_ns as f64 / 1e9 - measured_at_s).abs() <= HALF_WINDOW_S);
+        let after = ended.offered((p.move_at_min, p.duration_s()));
+        let to_old_s: Vec<f64> = match self.variant {
+            // A crashed server does not respond, so use the load balancer's log.
+            DEAD_BEHIND_BALANCER => log.forwarded_to_old_s.clone(),
+            _ => after.iter().filter(|request| request.detail).map(|request| request.at_ns as f64 / 1e9).collect(),
+        };
+        let failed = after.unserved();
+        let took_us = failed
+            .iter()
+            .filter(|request| request.detail)
+            .map(|request| ((seconds(request.ended_ns) - request.at_ns as f64 / 1e9) * 1e6) as u64);
+        let first_s = p.move_at_min / 10.0;
+        let queries = log.queries_s.iter().filter(|t_s| (first_s..p.move_at_min).contains(*t_s)).count();
+        vec![
+            Measurement::new(STALE_REQUESTS, near.percent(|request| request.detail)),
+            Measurement::new(LAST_STALE_REQUEST, to_old_s.into_iter().fold(p.move_at_min, f64::max) - p.move_at_min),
+            Measurement::new(FAILED, failed.count() as f64),
+            Measurement::new(FAILURE_LATENCY, percentile(took_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6)),
+            Measurement::new(QUERIES, queries as f64 / (p.move_at_min - first_s)),
+        ]
+    }
+
+    /// Builds tables of the responses around the move and of some caches ten minutes after it. Responses are grouped by
+    /// completion time, as in a server log: a request in flight during the move starts before it and is refused after
+    /// it.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let p = &self.params;
+        let header = ["minutes after the move", "responses", "200", "503 from the old address"];
+        let mut errors = EvidenceTable::new("monitoring of both addresses", &header);
+        let step_s = p.old_ttl_s() / 30.0;
+        for from_s in (-2..5).map(|step| f64::from(step) * step_s) {
+            let responses = self.requests().ended((p.move_at_min + from_s, p.move_at_min + from_s + step_s));
+            let refused = responses.unserved().filter(|request| request.detail).count();
+            let minutes = format!("{from_s:.0} to {:.0}", from_s + step_s);
+            errors.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);
+        }
+        let title = format!("dig {NAME} at six customers, {:.0} minutes after the move", p.old_ttl_s() / 6.0);
+        let mut caches = EvidenceTable::new(title, &["customer", "address", "minutes left"]);
+        for (number, held) in (1..).zip(&self.log().cache_samples) {
+            let (address, left) = match held {
+                Some((true, left_s)) => ("old", format!("{left_s:.0}")),
+                Some((false, left_s)) => ("new", format!("{left_s:.0}")),
+                None => ("not cached", "-".into()),
+            };
+            caches.push_cells(&[&number, &address, &left]);
+        }
+        vec![errors, caches]
+    }
+}

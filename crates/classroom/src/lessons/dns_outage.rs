@@ -1,0 +1,312 @@
+//! The `dns-outage` lesson: an authoritative server is unreachable, and retries in the layers above it amplify every
+//! query.
+//!
+//! Each of L layers makes up to A attempts on the layer below. If an attempt at the bottom fails with probability p, a
+//! request causes (1 - p^(A^L)) / (1 - p) attempts on average, or A^L if all fail. To the operator of the authoritative
+//! server, the network outage looks like an attack.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components;
+use super::dns::{self, DnsResponse, host_address, query};
+use super::evidence::{EvidenceTable, mean};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::request_tracing;
+use super::simulation::{assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng};
+use rand::RngExt;
+use schism::fault::kinds::{Latency, Partition};
+use schism::fault::model::{Fault, Target};
+use schism::host::Host;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::time::Duration;
+
+const NAIVE: &str = "no-cache";
+const SERVE_STALE: &str = "serve-stale";
+const ONE_LAYER: &str = "one-layer";
+const BOTH: &str = "both";
+
+/// The claim names for each of the four outages.
+const QUERIES: [&str; 4] = [
+    "queries per request, partitioned",
+    "queries per request, most lost",
+    "queries per request, half lost",
+    "queries per request, slow",
+];
+const SERVED: [&str; 4] =
+    ["served in time, partitioned", "served in time, most lost", "served in time, half lost", "served in time, slow"];
+/// The outages are, in order: a partition, heavy loss, 50 % loss, and high latency.
+const PARTITIONED: usize = 0;
+const SLOW: usize = 3;
+
+/// The failure recheck timer in milliseconds. RFC 8767, section 5, recommends 30 s; this lesson runs six times faster.
+const RECHECK_MS: u64 = 5000;
+/// The base and maximum of the exponential backoff with full jitter, in milliseconds.
+const BACKOFF_MS: (u64, u64) = (200, 1000);
+
+/// The lesson's parameters, documented with their symbols in `lessons/dns-outage.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DnsOutage {
+    requests_per_s: f64,
+    names: u32,
+    app_attempts: u32,
+    stub_attempts: u32,
+    resolver_attempts: u32,
+    attempt_timeout_ms: u64,
+    most_lost: f64,
+    half_lost: f64,
+    slow_s: f64,
+    outage_s: f64,
+    ttl_s: u32,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl DnsOutage {
+    /// Returns the start and end of the `n`-th outage, in seconds.
+    fn outage(&self, n: usize) -> (f64, f64) {
+        let from = self.outage_s * (1 + 2 * n) as f64;
+        (from, from + self.outage_s)
+    }
+
+    fn duration_s(&self) -> f64 {
+        self.outage(SLOW).1 + 1.0
+    }
+
+    /// Returns the maximum duration of a request. This much time at the end of an outage is not measured, so that every
+    /// measured request completes within the outage.
+    fn max_request_s(&self) -> f64 {
+        let [app, stub, resolver] = self.attempts(NAIVE).map(f64::from);
+        let hops_ms = app * (stub + 1.0) * (8.0 * self.latency_ms as f64 + 4.0 * self.tick_ms as f64);
+        let timeout_ms = self.attempt_timeout_ms as f64;
+        let naive_ms = app * stub * resolver * timeout_ms + hops_ms;
+        let one_layer_ms = app * (timeout_ms + BACKOFF_MS.1 as f64) + hops_ms;
+        naive_ms.max(one_layer_ms) / 1000.0
+    }
+
+    /// Returns the probability that a query times out, for each outage.
+    fn failure_probabilities(&self) -> [f64; 4] {
+        [1.0, self.most_lost, self.half_lost, 1.0]
+    }
+
+    /// Returns the number of attempts at the application, the stub resolver and the recursive resolver.
+    fn attempts(&self, variant: &str) -> [u32; 3] {
+        match variant {
+            ONE_LAYER | BOTH => [self.app_attempts, 1, 1],
+            _ => [self.app_attempts, self.stub_attempts, self.resolver_attempts],
+        }
+    }
+
+    /// Returns the per-attempt timeouts of the three layers. Each is longer than the layer below takes to fail.
+    fn timeouts(&self, variant: &str) -> [Duration; 3] {
+        let [_, stub, resolver] = self.attempts(variant);
+        let slack_ms = 8 * self.latency_ms + 4 * self.tick_ms;
+        let resolver_ms = self.attempt_timeout_ms * u64::from(resolver) + slack_ms;
+        let stub_ms = (resolver_ms + slack_ms) * u64::from(stub) + slack_ms;
+        [stub_ms, resolver_ms, self.attempt_timeout_ms].map(Duration::from_millis)
+    }
+}
+
+/// The log holds the time of each authoritative query, and each request counts the queries that it caused.
+type Sim = components::LessonSim<DnsOutage, Vec<u64>, u32>;
+
+impl LessonModel for DnsOutage {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        vec![
+            ("attempt_timeout_ms", 2.0 * self.latency_ms as f64 + 3.0 * self.tick_ms as f64..=1000.0),
+            ("slow_s", self.attempt_timeout_ms as f64 / 1000.0..=60.0),
+            ("outage_s", (self.max_request_s() + 4.0).ceil()..=60.0),
+            // Every name must be cached before the first outage.
+            ("names", 1.0..=(self.requests_per_s * self.outage_s / 6.0).floor()),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        let [stub_ms, resolver_ms, _] = self.timeouts(NAIVE).map(|timeout| timeout.as_millis() as f64);
+        vec![("resolver_ms", resolver_ms), ("stub_ms", stub_ms), ("longest_s", self.max_request_s())]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        for variant in [NAIVE, ONE_LAYER] {
+            let max_attempts: u32 = self.attempts(variant).iter().product();
+            for (outage, failing) in self.failure_probabilities().into_iter().enumerate() {
+                let lost = failing.powi(max_attempts as i32);
+                let queries = if failing < 1.0 { (1.0 - lost) / (1.0 - failing) } else { f64::from(max_attempts) };
+                let rationale = format!("(1 - p^{max_attempts}) / (1 - p), p = {failing}");
+                claims.add(QUERIES[outage], variant, (queries, "queries"), Relative(0.15), rationale);
+                let rationale = format!("1 - p^{max_attempts}, p = {failing}");
+                let served = (100.0 * (1.0 - lost), "%");
+                claims.add(SERVED[outage], variant, served, Absolute(7.0), rationale);
+            }
+        }
+        for variant in [SERVE_STALE, BOTH] {
+            for served in SERVED {
+                let rationale = "a cached record is served even after it expires";
+                claims.add(served, variant, (100.0, "%"), Absolute(1.0), rationale);
+            }
+            // Only the first request in each recheck interval queries a name.
+            let recheck_s = RECHECK_MS as f64 / 1000.0;
+            let queries = f64::from(self.names * self.attempts(variant)[2]) / (recheck_s * self.requests_per_s);
+            let rationale = "each name is queried once per failure recheck interval";
+            claims.add(QUERIES[PARTITIONED], variant, (queries, "queries"), Absolute(queries.max(0.1)), rationale);
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        assign_random_kinds(
+            paced_arrivals(&mut stream, self.requests_per_s, self.duration_s() - 1.0, 0),
+            &mut stream,
+            self.names,
+        )
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let target = |name: &str| vec![Target(name.into())];
+        let kinds = [
+            Partition { groups: vec![target("resolver"), target("authority")] }.into(),
+            packet_loss("resolver", "authority", (self.most_lost * 1e6) as u32),
+            packet_loss("resolver", "authority", (self.half_lost * 1e6) as u32),
+            Latency { a: target("resolver"), b: target("authority"), extra_ms: (self.slow_s * 500.0) as u64 }.into(),
+        ];
+        let ms = |s: f64| (s * 1000.0) as u64;
+        let fault =
+            |(n, kind)| Fault { at_ms: ms(self.outage(n).0), for_ms: Some(ms(self.outage_s)), kind, when: None };
+        kinds.into_iter().enumerate().map(fault).collect()
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.duration_s(), self.latency_ms)
+            .host("authority", Sim::authority)
+            .host("resolver", Sim::resolver)
+            .host("apps", |sim, host| sim.offer(host, Sim::request))
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+/// An entry of the recursive resolver's cache.
+#[derive(Debug, Clone, Copy)]
+struct CacheEntry {
+    address: Ipv4Addr,
+    /// The time of the next refresh: when the TTL or the failure recheck timer expires.
+    until_ns: u64,
+}
+
+impl Sim {
+    async fn authority(self: Rc<Self>, host: Host) {
+        dns::serve(host, async move |host, _| DnsResponse::Address(host_address(host.id()), self.params.ttl_s)).await;
+    }
+
+    /// Runs the recursive resolver. In a name `request.name.example.`, the first label identifies the request.
+    async fn resolver(self: Rc<Self>, host: Host) {
+        let cache = RefCell::default();
+        dns::serve(host, async move |host, name| self.resolve(host, &cache, &name).await).await;
+    }
+
+    async fn resolve(
+        &self,
+        host: &Host,
+        cache: &RefCell<BTreeMap<String, CacheEntry>>,
+        query_name: &str,
+    ) -> DnsResponse {
+        let (request, name) = query_name.split_once('.').unwrap_or(("", query_name));
+        let request = request.trim_start_matches('r').parse().unwrap_or_default();
+        let cached = cache.borrow().get(name).copied().filter(|_| [SERVE_STALE, BOTH].contains(&self.variant));
+        if let Some(cached) = cached {
+            if cached.until_ns > host.now_ns() {
+                request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
+                return DnsResponse::Address(cached.address, self.params.ttl_s);
+            }
+            // Serve other requests from the cache while this one refreshes the entry.
+            let until_ns = host.now_ns() + RECHECK_MS * 1_000_000;
+            cache.borrow_mut().insert(name.into(), CacheEntry { until_ns, ..cached });
+        }
+        let found = self.recurse(host, query_name, request).await;
+        match (found, cached) {
+            (Some(address), _) => {
+                let until_ns = host.now_ns() + u64::from(self.params.ttl_s) * 1_000_000_000;
+                cache.borrow_mut().insert(name.into(), CacheEntry { address, until_ns });
+                DnsResponse::Address(address, self.params.ttl_s)
+            }
+            (None, Some(stale)) => {
+                request_tracing::annotate(host, SpanKind::Processing, "resolver serves a stale record");
+                DnsResponse::Address(stale.address, 0)
+            }
+            (None, None) => DnsResponse::Failure,
+        }
+    }
+
+    /// Queries the authoritative server.
+    async fn recurse(&self, host: &Host, name: &str, request: usize) -> Option<Ipv4Addr> {
+        let [_, _, attempts] = self.params.attempts(self.variant);
+        let [_, _, timeout] = self.params.timeouts(self.variant);
+        for _ in 0..attempts {
+            *self.detail(request) += 1;
+            self.log().push(host.now_ns());
+            if let Some(DnsResponse::Address(address, _)) = query(host, host_id(host, "authority"), name, timeout).await
+            {
+                return Some(address);
+            }
+        }
+        None
+    }
+
+    /// Runs one request, with the retries of the application and of its stub resolver.
+    async fn request(&self, host: &Host, number: usize) -> bool {
+        let name = &format!("r{number}.name{}.example.", self.load[number].kind);
+        let [app, stub, _] = self.params.attempts(self.variant);
+        let [app_timeout, stub_timeout, _] = self.params.timeouts(self.variant);
+        for attempt in 0..app {
+            let by_stub = async {
+                for _ in 0..stub {
+                    let response = query(host, host_id(host, "resolver"), name, stub_timeout).await;
+                    if matches!(response, Some(DnsResponse::Address(..))) {
+                        return true;
+                    }
+                }
+                false
+            };
+            if tokio::time::timeout(app_timeout, by_stub).await == Ok(true) {
+                return true;
+            }
+            if [ONE_LAYER, BOTH].contains(&self.variant) {
+                let (base, max) = BACKOFF_MS;
+                request_tracing::begin_span(host, SpanKind::Idle, "application backs off before retrying");
+                let pause_ms = host.with_rng(|rng| rng.random_range(0..=(base << attempt).min(max)));
+                host.sleep(Duration::from_millis(pause_ms)).await;
+            }
+        }
+        false
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let measure_outage = |outage: usize| {
+            let (from_s, until_s) = self.params.outage(outage);
+            let measured = self.requests().offered((from_s + 0.1, until_s - self.params.max_request_s()));
+            let queries = mean(measured.iter().map(|request| request.detail.into()));
+            [Measurement::new(QUERIES[outage], queries), Measurement::new(SERVED[outage], measured.percent_served())]
+        };
+        (0..QUERIES.len()).flat_map(measure_outage).collect()
+    }
+
+    /// Builds a per-second table around the start of the first outage.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let header = ["second", "offered", "served in time", "unserved", "median ms", "authoritative queries"];
+        let mut table = EvidenceTable::new("application and resolver counters", &header);
+        let (requests, begin_s) = (self.requests(), self.params.outage(PARTITIONED).0 as u32);
+        for second in begin_s - 3..begin_s + 4 {
+            let period_s = (f64::from(second), f64::from(second + 1));
+            let (offered, ended) = (requests.offered(period_s).count(), requests.ended(period_s));
+            let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
+            table.push_cells(&[&second, &offered, &served, &unserved, &median, &count_in(&self.log(), period_s)]);
+        }
+        vec![table]
+    }
+}

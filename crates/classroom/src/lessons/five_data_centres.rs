@@ -1,0 +1,213 @@
+//! The `five-data-centres` lesson: geographic replication increases write latency and tolerates the loss of sites.
+//!
+//! A write is committed once a majority has it, which takes the leader's round trip to the m-th nearest other voter,
+//! where m is half the number of voters, rounded down. A client adds its own round trip to the leader. A linearizable
+//! read confirms leadership with a majority, and so takes as long (Raft dissertation, section 6.4).
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::evidence::percentile;
+use super::model::{DerivedValue, HasDescription, LessonModel, VariantResults, VariantSetup};
+use super::replicated_systems::{
+    OperationFilter, availability_table, majority, percent_served, run_checked, scenario, site, timeout_s,
+};
+use super::simulation::timed_fault;
+use schism::fault::kinds::Crash;
+use schism::fault::model::{Fault, Target};
+use schism::history::OperationStatus;
+use schism::run::System;
+use schism::run::{CompletedRun, RunError};
+use schism::scenario::{Scenario, Site};
+use serde::{Deserialize, Serialize};
+
+const FRANKFURT: &str = "leader-in-frankfurt";
+const TOKYO: &str = "leader-in-tokyo";
+const THREE_TWO: &str = "three-two";
+const TWO_TWO_ONE: &str = "two-two-one";
+
+const WRITE_NEAR: &str = "write latency from Frankfurt";
+const WRITE_FAR: &str = "write latency from Tokyo";
+const READ_NEAR: &str = "read latency from Frankfurt";
+const ONE_DOWN: &str = "served in time, one site down";
+const TWO_DOWN: &str = "served in time, two sites down";
+
+/// In seconds: when the largest site crashes, when the two largest crash, the length of each outage, and the time that
+/// every node needs to detect it.
+const ONE_DOWN_S: f64 = 42.0;
+const TWO_DOWN_S: f64 = 76.0;
+const DOWN_S: f64 = 24.0;
+const DETECTION_S: f64 = 12.0;
+/// The period in which latencies are measured: after the first election and before the first fault.
+const QUIET_S: (f64, f64) = (8.0, 41.0);
+/// The latency quantile that is measured. At least this fraction of operations is not delayed by anything else.
+const UNDISTURBED_QUANTILE: f64 = 0.25;
+
+/// The lesson's parameters, documented with their symbols in `lessons/five-data-centres.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FiveDataCentres {
+    operations_per_s: f64,
+    tokyo_ms: u64,
+}
+
+/// Returns the number of voters in each city, starting with the leader's.
+fn voters(variant: &str) -> &'static [(&'static str, u16)] {
+    match variant {
+        TOKYO => &[("tokyo", 1), ("frankfurt", 1), ("dublin", 1), ("virginia", 1), ("oregon", 1)],
+        THREE_TWO => &[("frankfurt", 3), ("dublin", 2)],
+        TWO_TWO_ONE => &[("frankfurt", 2), ("dublin", 2), ("virginia", 1)],
+        _ => &[("frankfurt", 1), ("dublin", 1), ("virginia", 1), ("oregon", 1), ("tokyo", 1)],
+    }
+}
+
+impl FiveDataCentres {
+    /// Builds the five-city scenario with the variant's voters.
+    fn scenario(&self, variant: &str) -> Scenario {
+        let mut scenario = scenario("five-data-centres");
+        let homes = voters(variant);
+        let rest = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"]
+            .into_iter()
+            .filter(|city| !homes.iter().any(|(home, _)| home == city));
+        let sites: Vec<Site> =
+            homes.iter().copied().chain(rest.map(|city| (city, 0))).map(|(city, nodes)| site(city, nodes, 1)).collect();
+        scenario.sites = sites;
+        for between in &mut scenario.latency.between {
+            if between.b == "tokyo" && ["frankfurt", "dublin"].contains(&between.a.as_str()) {
+                between.ms = self.tokyo_ms;
+            }
+        }
+        scenario.timing.duration_ms = ((TWO_DOWN_S + DOWN_S + 4.0) * 1000.0) as u64;
+        scenario.workload.operations = (self.operations_per_s * scenario.timing.duration_ms as f64 / 1000.0) as u32;
+        // Operations are so far apart that they rarely overlap, so separate keys would make no difference.
+        scenario.workload.cas = 0;
+        scenario
+    }
+
+    /// Materializes the script and aligns each operation with a simulator tick. A message sent within a tick travels as
+    /// if it had been sent at the tick's start, and would otherwise appear up to one tick faster than the distance
+    /// allows.
+    fn align_to_ticks(mut scenario: Scenario, seed: u64) -> Scenario {
+        let step_us = scenario.timing.tick_ms * 1000;
+        scenario = scenario.to_explicit(System::RAFT.name(), seed);
+        for scripted in scenario.explicit.iter_mut().flat_map(|explicit| &mut explicit.script) {
+            scripted.at_us -= scripted.at_us % step_us;
+        }
+        scenario
+    }
+
+    /// Returns the round-trip time between two cities, in milliseconds.
+    fn round_trip_ms(scenario: &Scenario, a: &str, b: &str) -> f64 {
+        2.0 * scenario.latency.one_way_ms(a, b) as f64
+    }
+
+    /// Returns the round-trip time from the leader to a majority, in milliseconds.
+    fn commit_ms(scenario: &Scenario, homes: &[(&str, u16)]) -> f64 {
+        let leader = homes[0].0;
+        let mut others: Vec<f64> = homes
+            .iter()
+            .flat_map(|(city, nodes)| {
+                let others = if *city == leader { nodes - 1 } else { *nodes };
+                std::iter::repeat_n(Self::round_trip_ms(scenario, leader, city), usize::from(others))
+            })
+            .collect();
+        others.sort_by(f64::total_cmp);
+        let all = homes.iter().map(|(_, nodes)| nodes).sum();
+        others[usize::from(majority(all)) - 2]
+    }
+}
+
+/// Returns the names of the nodes in the variant's `sites` largest sites, and the number of remaining voters.
+fn nodes_of_largest_sites(variant: &str, sites: usize) -> (Vec<String>, u16) {
+    let mut first = 1;
+    let mut homes: Vec<(u16, std::ops::Range<u16>)> = Vec::new();
+    for (_, nodes) in voters(variant) {
+        homes.push((*nodes, first..first + nodes));
+        first += nodes;
+    }
+    homes.sort_by_key(|(nodes, range)| (std::cmp::Reverse(*nodes), range.start));
+    let crashed: Vec<u16> = homes.into_iter().take(sites).flat_map(|(_, range)| range).collect();
+    let left = first - 1 - crashed.len() as u16;
+    (crashed.into_iter().map(|node| format!("n{node}")).collect(), left)
+}
+
+impl LessonModel for FiveDataCentres {
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        let scenario = self.scenario(FRANKFURT);
+        vec![
+            ("quiet_from_s", QUIET_S.0),
+            ("quiet_until_s", QUIET_S.1),
+            ("undisturbed", UNDISTURBED_QUANTILE),
+            ("down_s", DOWN_S),
+            ("one_down_s", ONE_DOWN_S),
+            ("two_down_s", TWO_DOWN_S),
+            ("noticed_s", DETECTION_S),
+            ("timeout_s", timeout_s(&scenario)),
+            ("tick_ms", scenario.timing.tick_ms as f64),
+        ]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        for variant in self.variants() {
+            let (scenario, homes) = (self.scenario(variant.name), voters(variant.name));
+            let commit_ms = FiveDataCentres::commit_ms(&scenario, homes);
+            for (claim, city) in [(WRITE_NEAR, "frankfurt"), (READ_NEAR, "frankfurt"), (WRITE_FAR, "tokyo")] {
+                let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, homes[0].0) + commit_ms;
+                let rationale = "the client's round trip to the leader plus the leader's to a quorum";
+                let latency = (latency_ms, "ms");
+                let within = Relative(0.15);
+                claims.add(claim, variant.name, latency, within, rationale);
+            }
+            let all: u16 = homes.iter().map(|(_, nodes)| nodes).sum();
+            for (claim, sites) in [(ONE_DOWN, 1), (TWO_DOWN, 2)] {
+                let (_, left) = nodes_of_largest_sites(variant.name, sites);
+                let share = if left >= majority(all) { 100.0 } else { 0.0 };
+                let rationale = format!("{left} of {all} voters remain");
+                claims.add(claim, variant.name, (share, "%"), Absolute(5.0), rationale);
+            }
+        }
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let mut scenario = self.scenario(setup.variant);
+        scenario.faults = [(ONE_DOWN_S, 1), (TWO_DOWN_S, 2)]
+            .into_iter()
+            .flat_map(|(at_s, sites)| {
+                nodes_of_largest_sites(setup.variant, sites).0.into_iter().map(move |node| (at_s, node))
+            })
+            .map(|(at_s, node)| timed_fault(at_s, DOWN_S, Crash { target: Target(node) }.into()))
+            .collect::<Vec<Fault>>();
+        let scenario = FiveDataCentres::align_to_ticks(scenario, setup.seed);
+        run_checked(&scenario, System::RAFT, setup, availability_table, |run| {
+            let all = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
+            let down = |at_s: f64| {
+                let period_s = (at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.scenario));
+                percent_served(run, OperationFilter { sites: &all, period_s, writes: None })
+            };
+            vec![
+                Measurement::new(WRITE_NEAR, undisturbed_ms(run, "frankfurt", true)),
+                Measurement::new(READ_NEAR, undisturbed_ms(run, "frankfurt", false)),
+                Measurement::new(WRITE_FAR, undisturbed_ms(run, "tokyo", true)),
+                Measurement::new(ONE_DOWN, down(ONE_DOWN_S)),
+                Measurement::new(TWO_DOWN, down(TWO_DOWN_S)),
+            ]
+        })
+    }
+}
+
+/// Returns the latency of a city's undisturbed writes or reads before the first fault, in milliseconds.
+fn undisturbed_ms(run: &CompletedRun, city: &str, writes: bool) -> f64 {
+    let clients = run.scenario.client_sites();
+    let is_in_city =
+        |client: u32| clients.get(client as usize).is_some_and(|site| run.scenario.sites[*site].name == city);
+    let quiet = (QUIET_S.0 * 1e9) as u64..(QUIET_S.1 * 1e9) as u64;
+    let latencies = run
+        .history
+        .operations
+        .iter()
+        .filter(|operation| is_in_city(operation.client) && operation.op.is_write() == writes)
+        .filter(|operation| {
+            quiet.contains(&operation.start_ns) && matches!(operation.status, OperationStatus::Ok { .. })
+        })
+        .map(|operation| operation.end_ns - operation.start_ns);
+    percentile(latencies, UNDISTURBED_QUANTILE).map_or(f64::NAN, |ns| ns as f64 / 1e6)
+}

@@ -1,0 +1,312 @@
+//! The `head-of-line` lesson: head-of-line blocking. A page with many resources is loaded over six HTTP/1.1
+//! connections, one HTTP/2 connection and one HTTP/3 connection, first without and then with packet loss.
+//!
+//! With one request at a time on each of c connections, n requests take ceil(n / c) times as long as one. Multiplexed,
+//! they take as long as one plus their time on the shared link. On a single TCP connection, all data after a lost
+//! packet waits for its retransmission: of n interleaved responses of k packets each, the i-th to finish is blocked
+//! with probability 1 - (1 - p)^(n k - n + i). On QUIC streams or separate connections, a response waits only for its
+//! own packets: 1 - (1 - p)^k.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components::{self, FifoQueue};
+use super::evidence::{EvidenceTable, percent, percentile_ms, seconds};
+use super::model::{DerivedValue, HasDescription, LessonModel, ParameterBound, VariantResults, VariantSetup};
+use super::model_description::LessonVariant;
+use super::pages::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, ResourceTiming, serve};
+use super::simulation::{packet_loss, secs_to_ns, sleep_until};
+use schism::fault::model::Fault;
+use schism::host::Host;
+use schism::run::RunError;
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+const HTTP_1: &str = "http-1";
+const HTTP_2: &str = "http-2";
+
+const PAGE_LOAD_TIME: &str = "page load time";
+const PACKETS: &str = "response packets per page";
+const BLOCKED: &str = "responses blocked by a lost packet";
+
+/// The path of a resource that the server generates on request.
+const DYNAMIC_PATH: &str = "/made";
+/// The path of a static resource.
+const STATIC_PATH: &str = "/ready";
+/// The number of pages loaded without loss. The last one is the baseline for each response's latency.
+const BASELINE_PAGES: u32 = 2;
+/// The initial retransmission timeout of the simulated byte streams, in seconds.
+const RETRANSMIT_S: f64 = 0.2;
+/// The maximum number of bytes in flight on a simulated byte stream.
+const WINDOW_BYTES: f64 = 65_536.0;
+
+/// The lesson's parameters, documented with their symbols in `lessons/head-of-line.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HeadOfLine {
+    resources: u32,
+    connections: u32,
+    work_ms: f64,
+    line_ms: f64,
+    packets: u32,
+    packet_bytes: u16,
+    loss_percent: f64,
+    pages: u32,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl HeadOfLine {
+    fn round_trip_s(&self) -> f64 {
+        2.0 * self.latency_ms as f64 / 1000.0
+    }
+
+    /// Returns the number of sequential requests on each HTTP/1.1 connection.
+    fn rounds(&self) -> f64 {
+        f64::from(self.resources.div_ceil(self.connections))
+    }
+
+    /// Returns the load time of a page of dynamic resources, in seconds.
+    fn page_s(&self, variant: &str) -> f64 {
+        let (round_trip, work, line) = (self.round_trip_s(), self.work_ms / 1000.0, self.line_ms / 1000.0);
+        let together = round_trip + work + f64::from(self.resources) * line;
+        match variant {
+            HTTP_1 => 2.0 * round_trip + self.rounds() * (round_trip + work + line),
+            HTTP_2 => 2.0 * round_trip + together,
+            _ => round_trip + together,
+        }
+    }
+
+    /// Returns the fraction of packets that are not lost.
+    fn delivery_rate(&self) -> f64 {
+        1.0 - self.loss_percent / 100.0
+    }
+
+    /// Returns the fraction of blocked responses, and its standard deviation over the pages of a run.
+    fn blocked_fraction(&self, variant: &str) -> (f64, f64) {
+        let (n, k, pages) = (f64::from(self.resources), f64::from(self.packets), f64::from(self.pages));
+        if variant != HTTP_2 {
+            let waits = 1.0 - self.delivery_rate().powf(k);
+            return (waits, (waits * (1.0 - waits) / (n * pages)).sqrt());
+        }
+        // The first lost packet of a page blocks every response that ends at or after it.
+        let all = n * k;
+        let (mut mean, mut square) = (0.0, 0.0);
+        for first in 1..=self.resources * self.packets {
+            let chance = (1.0 - self.delivery_rate()) * self.delivery_rate().powi(first as i32 - 1);
+            let fraction = ((all - f64::from(first) + 1.0) / n).min(1.0);
+            mean += chance * fraction;
+            square += chance * fraction * fraction;
+        }
+        (mean, ((square - mean * mean).max(0.0) / pages).sqrt())
+    }
+
+    /// Returns the start of the packet loss. By then every variant has loaded its first page and the baseline pages.
+    fn loss_from_s(&self) -> f64 {
+        (1.2 * self.page_s(HTTP_1) + f64::from(BASELINE_PAGES) * self.static_page_s(HTTP_1) + 2.0).ceil()
+    }
+
+    /// Returns the approximate load time of a page of static resources.
+    fn static_page_s(&self, variant: &str) -> f64 {
+        let bytes = f64::from(self.resources * self.packets) * f64::from(self.packet_bytes);
+        match variant {
+            HTTP_1 => self.rounds() * self.round_trip_s(),
+            HTTP_2 => (bytes / WINDOW_BYTES).ceil() * self.round_trip_s(),
+            _ => self.round_trip_s(),
+        }
+    }
+
+    /// Returns a run duration that allows for all pages and their expected retransmission timeouts.
+    fn duration_s(&self, variant: &str) -> f64 {
+        let (waits, _) = self.blocked_fraction(variant);
+        let timeouts = if variant == HTTP_1 { 2.0 + self.rounds() * waits } else { 3.0 };
+        let page_s = self.static_page_s(variant) + timeouts * RETRANSMIT_S;
+        self.loss_from_s() + 1.2 * f64::from(self.pages) * page_s
+    }
+}
+
+type Sim = components::LessonSim<HeadOfLine, Log>;
+
+/// The observations recorded during a run.
+#[derive(Default)]
+struct Log {
+    /// The start time of the first page.
+    started_ns: u64,
+    /// The timings of the first page, whose resources are dynamic.
+    page: Vec<ResourceTiming>,
+    /// The number of response packets sent so far. Every packet that is more than half full counts.
+    sent: Arc<AtomicU32>,
+    /// The number of response packets of one page.
+    packets: Option<u32>,
+    /// The delay of each response relative to the baseline, on the pages with loss.
+    delays_ns: Vec<u64>,
+}
+
+impl LessonModel for HeadOfLine {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let round_trip_ms = 2.0 * self.latency_ms as f64;
+        // The HTTP/1.1 connections must not queue for the link.
+        let line_ms = (round_trip_ms + self.work_ms) / f64::from(self.connections.max(1));
+        vec![("line_ms", 0.0..=line_ms.min(200.0)), ("tick_ms", 1.0..=(self.latency_ms / 4) as f64)]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![("bytes", f64::from(self.packet_bytes - PACKET_OVERHEAD_BYTES) * f64::from(self.packets))]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        for LessonVariant { name, .. } in self.variants() {
+            let rationale = match *name {
+                HTTP_1 => "2 RTT + ceil(n / c) (RTT + work + b)",
+                HTTP_2 => "2 RTT + RTT + work + n b",
+                _ => "RTT + RTT + work + n b",
+            };
+            claims.add(PAGE_LOAD_TIME, name, (self.page_s(name), "s"), Relative(0.15), rationale);
+            let packets = f64::from(self.resources * self.packets);
+            claims.add(PACKETS, name, (packets, ""), Relative(0.1), "n k");
+            let (waits, deviation) = self.blocked_fraction(name);
+            // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
+            let within = Absolute(100.0 * (0.15 * waits).max(3.4 * deviation));
+            let rationale = match *name {
+                HTTP_2 => "mean over i of 1 - (1 - p)^(n k - n + i): blocked by any earlier packet",
+                _ => "1 - (1 - p)^k: blocked only by its own packets",
+            };
+            claims.add(BLOCKED, name, (100.0 * waits, "%"), within, rationale);
+        }
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let kind = packet_loss("server", "browser", (self.loss_percent * 10_000.0).round() as u32);
+        vec![Fault { at_ms: (self.loss_from_s() * 1000.0) as u64, for_ms: None, kind, when: None }]
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.duration_s(setup.variant), self.latency_ms)
+            .host("server", Sim::server)
+            .host("browser", Sim::browser)
+            .run(Sim::measure, |sim| vec![sim.waterfall(), sim.loss_summary()])
+    }
+}
+
+impl Sim {
+    fn site(&self) -> PageConfig {
+        let protocol = match self.variant {
+            HTTP_1 => HttpVersion::Http1(self.params.connections),
+            HTTP_2 => HttpVersion::Http2,
+            _ => HttpVersion::Http3,
+        };
+        let (count, min_length) = (self.log().sent.clone(), usize::from(self.params.packet_bytes / 2));
+        let on_packet_sent =
+            Arc::new(move |length| _ = count.fetch_add(u32::from(length > min_length), Ordering::Relaxed));
+        PageConfig {
+            protocol,
+            max_packet_bytes: self.params.packet_bytes,
+            packets_per_resource: self.params.packets,
+            on_packet_sent,
+        }
+    }
+
+    /// Generates dynamic resources and sends them over the shared link one at a time.
+    async fn server(self: Rc<Self>, host: Host) {
+        let (work_ns, line_ns) = ((self.params.work_ms * 1e6) as u64, (self.params.line_ms * 1e6) as u64);
+        let (task_host, line) = (host.clone(), Rc::new(FifoQueue::for_link()));
+        serve(host, self.site(), move |path| {
+            let (host, line) = (task_host.clone(), line.clone());
+            async move {
+                if path.starts_with(DYNAMIC_PATH) {
+                    host.sleep(Duration::from_nanos(work_ns)).await;
+                    line.work(&host, line_ns).await;
+                }
+            }
+        })
+        .await;
+    }
+
+    async fn browser(self: Rc<Self>, host: Host) {
+        // Incomplete pages are not logged.
+        let _ = self.browse(&host).await;
+        std::future::pending().await
+    }
+
+    /// Loads the first page, the baseline pages, and then the pages with packet loss.
+    async fn browse(&self, host: &Host) -> io::Result<()> {
+        let paths = |prefix: &str| {
+            (0..self.params.resources).map(|number| format!("{prefix}/{number}")).collect::<Rc<[String]>>()
+        };
+        self.log().started_ns = host.now_ns();
+        let mut browser = Browser::open(host, "server", self.site()).await?;
+        let page = browser.load(paths(DYNAMIC_PATH)).await?;
+        self.log().page = page;
+        let latencies = |loaded: Vec<ResourceTiming>| {
+            loaded.into_iter().map(|resource| resource.received_ns - resource.requested_ns)
+        };
+        let mut baseline_ns = Vec::new();
+        for _ in 0..BASELINE_PAGES {
+            self.log().sent.store(0, Ordering::Relaxed);
+            baseline_ns = latencies(browser.load(paths(STATIC_PATH)).await?).collect();
+            let mut log = self.log();
+            log.packets = Some(log.sent.load(Ordering::Relaxed));
+        }
+        sleep_until(host, secs_to_ns(self.params.loss_from_s()) + 1).await;
+        for _ in 0..self.params.pages {
+            let pairs = latencies(browser.load(paths(STATIC_PATH)).await?).zip(&baseline_ns);
+            self.log().delays_ns.extend(pairs.map(|(took_ns, baseline_ns)| took_ns.saturating_sub(*baseline_ns)));
+        }
+        Ok(())
+    }
+
+    /// Returns the delays of the blocked responses.
+    fn blocked_delays_ns(&self) -> Vec<u64> {
+        self.log()
+            .delays_ns
+            .iter()
+            .copied()
+            .filter(|later_ns| *later_ns >= self.params.latency_ms * 1_000_000)
+            .collect()
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (waited, log) = (self.blocked_delays_ns().len(), self.log());
+        vec![
+            Measurement::new(
+                PAGE_LOAD_TIME,
+                seconds(log.page.iter().map(|resource| resource.received_ns - log.started_ns).max()),
+            ),
+            Measurement::new(PACKETS, log.packets.map_or(f64::NAN, f64::from)),
+            Measurement::new(BLOCKED, percent(waited, log.delays_ns.len())),
+        ]
+    }
+
+    /// Builds a browser-style waterfall of the first page.
+    fn waterfall(&self) -> EvidenceTable {
+        let header = ["file", "requested at", "received at", "duration"];
+        let mut table = EvidenceTable::new("browser waterfall of the first page (selected files), in ms", &header);
+        let log = self.log();
+        for (number, resource) in
+            (1..).zip(&log.page).filter(|(number, _)| number % 6 == 1 || *number == log.page.len())
+        {
+            let spans_ns = [
+                resource.requested_ns - log.started_ns,
+                resource.received_ns - log.started_ns,
+                resource.received_ns - resource.requested_ns,
+            ];
+            let [requested, received, duration] = spans_ns.map(|ns| ns / 1_000_000);
+            table.push_cells(&[&number, &requested, &received, &duration]);
+        }
+        table
+    }
+
+    /// Builds a summary of the pages with packet loss.
+    fn loss_summary(&self) -> EvidenceTable {
+        let mut table =
+            EvidenceTable::new("pages with packet loss: files delayed relative to the baseline", &["", "total"]);
+        table.push_cells(&[&"files", &self.log().delays_ns.len()]);
+        table.push_cells(&[&"delayed files", &self.blocked_delays_ns().len()]);
+        table.push_cells(&[&"median delay, ms", &percentile_ms(self.blocked_delays_ns(), 0.5)]);
+        table.push_cells(&[&"maximum delay, ms", &percentile_ms(self.blocked_delays_ns(), 1.0)]);
+        table
+    }
+}

@@ -1,0 +1,152 @@
+//! An HTTP/1.1 client and server for the lessons, using hyper over simulated byte streams.
+
+use super::request_tracing::{self, CallGuard, CallKey};
+use super::simulation::with_timeout;
+use http_body_util::{BodyExt, Empty, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1::SendRequest;
+use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use schism::host::Host;
+use schism::host::link::ConnectionId;
+use schism::trace::HostId;
+use std::convert::Infallible;
+use std::future::Future;
+use std::io;
+use std::rc::Rc;
+
+/// The port of every server.
+const PORT: u16 = 80;
+
+/// A hyper executor that spawns tasks on a simulated host.
+#[derive(Clone)]
+pub(crate) struct HostExecutor(pub Host);
+
+impl<F: Future<Output: 'static> + 'static> hyper::rt::Executor<F> for HostExecutor {
+    fn execute(&self, future: F) {
+        self.0.spawn(future);
+    }
+}
+
+/// An HTTP response.
+pub(crate) struct HttpResponse {
+    pub status: StatusCode,
+    pub body: Bytes,
+}
+
+impl HttpResponse {
+    /// Creates an empty `200 OK` response.
+    pub(crate) fn ok() -> HttpResponse {
+        HttpResponse::from_status(StatusCode::OK)
+    }
+
+    /// Creates an empty response with the given status.
+    pub(crate) fn from_status(status: StatusCode) -> HttpResponse {
+        HttpResponse { status, body: Bytes::new() }
+    }
+}
+
+/// Serves requests forever, passing each request's path to `handler`.
+pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> HttpResponse + 'static) {
+    let handler = Rc::new(handler);
+    let listener = host.listen(PORT).expect("the HTTP port is free");
+    loop {
+        let stream = listener.accept().await;
+        let (handler, task_host, wire) = (handler.clone(), host.clone(), CallKey::Stream(stream.connection_id()));
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (handler, server, path) = (handler.clone(), task_host.clone(), request.uri().path().to_string());
+            let answer =
+                request_tracing::handle_in_context(&task_host, &wire, || async move { handler(&server, path).await });
+            async move {
+                let HttpResponse { status, body } = answer.await;
+                let mut response = Response::new(Full::new(body));
+                *response.status_mut() = status;
+                Ok::<_, Infallible>(response)
+            }
+        });
+        // The `Date` header would expose the real time.
+        let connection = hyper::server::conn::http1::Builder::new()
+            .auto_date_header(false)
+            .serve_connection(TokioIo::new(stream), service);
+        host.spawn(async move {
+            // A client disconnect is not a server error.
+            let _ = connection.await;
+        });
+    }
+}
+
+/// Parses the first `N` numbers, separated by `/` or a space, from a path or body. Missing numbers are 0.
+pub(crate) fn parse_numbers<const N: usize>(text: &str) -> [u64; N] {
+    let mut numbers = text.split(['/', ' ']).filter_map(|part| part.parse().ok());
+    std::array::from_fn(|_| numbers.next().unwrap_or_default())
+}
+
+/// Sends one request on a new connection. Fails if the connection cannot be opened or ends early.
+pub(crate) async fn get(host: &Host, server: &str, path: &str) -> io::Result<HttpResponse> {
+    HttpConnection::open(host, server).await?.get(path).await
+}
+
+/// Sends a request like [`get`], but returns `None` unless a `200 OK` arrives within `timeout_s`.
+pub(crate) async fn get_ok(host: &Host, server: &str, path: &str, timeout_s: f64) -> Option<HttpResponse> {
+    with_timeout(timeout_s, get(host, server, path)).await?.ok().filter(|reply| reply.status == StatusCode::OK)
+}
+
+/// A persistent client connection, which is closed on drop.
+pub(crate) struct HttpConnection {
+    requests: SendRequest<Empty<Bytes>>,
+    host: Host,
+    server: HostId,
+    connection_id: ConnectionId,
+}
+
+impl HttpConnection {
+    /// Connects to a server.
+    ///
+    /// # Errors
+    /// Returns an error if [`Host::connect`] or the HTTP handshake fails.
+    pub(crate) async fn open(host: &Host, server: &str) -> io::Result<HttpConnection> {
+        let fabric = host.fabric();
+        let round_trip_ns =
+            fabric.host(server).map_or(0, |to| fabric.round_trip_latency(host.id(), to).as_nanos() as u64);
+        let leg = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip_ns);
+        let stream = host.connect(server, PORT).await?;
+        leg.complete();
+        let (server, connection_id) = (stream.peer(), stream.connection_id());
+        let (requests, connection) =
+            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        host.spawn(async move {
+            // Connection errors are reported through the requests.
+            let _ = connection.await;
+        });
+        Ok(HttpConnection { requests, host: host.clone(), server, connection_id })
+    }
+
+    /// Returns whether another request can be sent.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.requests.is_closed()
+    }
+
+    /// Sends a request and reads the complete response.
+    ///
+    /// # Errors
+    /// Returns an error if the connection closes first.
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<HttpResponse> {
+        self.requests.ready().await.map_err(io::Error::other)?;
+        let request = Request::get(path).header("host", "story").body(Empty::new()).map_err(io::Error::other)?;
+        let fabric = self.host.fabric();
+        let (one_way_ns, name) =
+            (fabric.one_way_latency(self.host.id(), self.server).as_nanos() as u64, fabric.name(self.server));
+        let leg = CallGuard::begin(
+            &self.host,
+            Some(CallKey::Stream(self.connection_id)),
+            &format!("request to {name}"),
+            one_way_ns,
+        );
+        let response = self.requests.send_request(request).await.map_err(io::Error::other)?;
+        let status = response.status();
+        let body = response.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
+        leg.complete();
+        Ok(HttpResponse { status, body })
+    }
+}

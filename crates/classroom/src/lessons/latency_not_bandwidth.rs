@@ -1,0 +1,205 @@
+//! The `latency-not-bandwidth` lesson: a page of many small resources is fetched sequentially from a distant server.
+//!
+//! The load time is n (RTT + wait + work + bytes / bandwidth), plus one round trip to connect. If RTT dominates, ten
+//! times the bandwidth makes almost no difference.
+
+use super::claim::Tolerance::Relative;
+use super::claim::{Measurement, Predictions};
+use super::components::{self, FifoQueue};
+use super::evidence::{EvidenceTable, mean, percentile_ms};
+use super::http::{HttpConnection, HttpResponse, parse_numbers, serve};
+use super::model::{HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::request_tracing;
+use super::simulation::{poisson_arrivals, sleep_until, workload_rng};
+use schism::host::Host;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::rc::Rc;
+
+const FAR: &str = "far-away";
+const BANDWIDTH: &str = "ten-times-bandwidth";
+const NEARER: &str = "nearer";
+const ONE_REQUEST: &str = "one-request";
+
+const PAGE_LOAD_TIME: &str = "page load time";
+const PROPAGATION: &str = "propagation delay per page";
+const QUEUEING: &str = "queueing delay per page";
+
+/// The lesson's parameters, documented with their symbols in `lessons/latency-not-bandwidth.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LatencyNotBandwidth {
+    resources: u32,
+    resource_kb: f64,
+    mbit_per_s: f64,
+    work_ms: f64,
+    utilization: f64,
+    latency_ms: u64,
+    nearer_ms: u64,
+    pages: u32,
+    tick_ms: u64,
+}
+
+impl LatencyNotBandwidth {
+    fn latency(&self, variant: &str) -> u64 {
+        if variant == NEARER { self.nearer_ms } else { self.latency_ms }
+    }
+
+    /// Returns the transmission time of one resource, in milliseconds.
+    fn transfer_ms(&self, variant: &str) -> f64 {
+        let faster = if variant == BANDWIDTH { 10.0 } else { 1.0 };
+        self.resource_kb * 8.0 / (self.mbit_per_s * faster)
+    }
+
+    /// Returns the mean wait in an M/D/1 queue (Poisson arrivals, constant service time S): rho S / (2 (1 - rho)).
+    fn wait_ms(&self) -> f64 {
+        self.utilization * self.work_ms / (2.0 * (1.0 - self.utilization))
+    }
+
+    /// Returns the number of requests per page and of resources per request.
+    fn requests(&self, variant: &str) -> (u32, u32) {
+        if variant == ONE_REQUEST { (1, self.resources) } else { (self.resources, 1) }
+    }
+
+    /// Returns a page's propagation delay, queueing delay and total load time, in milliseconds.
+    fn page_ms(&self, variant: &str) -> (f64, f64, f64) {
+        let (requests, each) = self.requests(variant);
+        let round_trip_ms = 2.0 * self.latency(variant) as f64;
+        let distance = f64::from(requests + 1) * round_trip_ms;
+        let wait = f64::from(requests) * self.wait_ms();
+        let rest = f64::from(requests * each) * (self.work_ms + self.transfer_ms(variant));
+        (distance, wait, distance + wait + rest)
+    }
+
+    fn duration_s(&self, variant: &str) -> f64 {
+        let (_, _, page) = self.page_ms(variant);
+        2.0 + 1.3 * f64::from(self.pages) * page / 1000.0
+    }
+}
+
+type Sim = components::LessonSim<LatencyNotBandwidth, Vec<PageTimings>>;
+
+/// The measured timings of one page load.
+#[derive(Debug, Clone, Copy, Default)]
+struct PageTimings {
+    total_ns: u64,
+    queueing_ns: u64,
+    processing_ns: u64,
+    transfer_ns: u64,
+}
+
+impl LessonModel for LatencyNotBandwidth {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        vec![("tick_ms", 1.0..=self.latency_ms.min(self.nearer_ms) as f64)]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let relative = Relative(0.15);
+        for variant in self.variants() {
+            let (distance, wait, page) = self.page_ms(variant.name);
+            let rationale = "n (RTT + wait + work + bytes / bandwidth) + RTT";
+            claims.add(PAGE_LOAD_TIME, variant.name, (page, "ms"), relative, rationale);
+            claims.add(PROPAGATION, variant.name, (distance, "ms"), relative, "(n + 1) RTT");
+            // One request per page gives too few samples for a mean.
+            if variant.name == FAR && self.utilization > 0.0 {
+                let tolerance = Relative(0.3);
+                let rationale = "n x rho S / (2 (1 - rho)) (M/D/1); the tail is heavy, so the tolerance is 30 %";
+                claims.add(QUEUEING, variant.name, (wait, "ms"), tolerance, rationale);
+            }
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let per_s = self.utilization * 1000.0 / self.work_ms;
+        let until_s = self.variants().iter().map(|variant| self.duration_s(variant.name)).fold(0.0, f64::max);
+        if per_s > 0.0 { poisson_arrivals(&mut workload_rng(seed), per_s, until_s, 0) } else { Vec::new() }
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.duration_s(setup.variant), self.latency(setup.variant))
+            .host("server", Sim::server)
+            .host("browser", Sim::browser)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+impl Sim {
+    /// Serves `/n`, which returns n resources in one response, alongside background load. Responses are delayed by
+    /// their transmission time.
+    async fn server(self: Rc<Self>, host: Host) {
+        let (work_ns, transfer_ns) =
+            ((self.params.work_ms * 1e6) as u64, (self.params.transfer_ms(self.variant) * 1e6) as u64);
+        let queue = Rc::new(FifoQueue::default());
+        let (task_host, shared) = (host.clone(), queue.clone());
+        host.spawn(async move {
+            for other in &self.load {
+                sleep_until(&task_host, other.at_us * 1000).await;
+                shared.enqueue(&task_host, work_ns);
+            }
+        });
+        serve(host, async move |host, path| {
+            let (now_ns, [resources]) = (host.now_ns(), parse_numbers(&path));
+            let (worked_ns, sent_ns) = (resources * work_ns, resources * transfer_ns);
+            let waited_ns = queue.enqueue(host, worked_ns) - worked_ns - now_ns;
+            if let Some(ticket) = request_tracing::current_context() {
+                ticket.begin_span(now_ns, SpanKind::Queueing, "waits in the server's queue");
+                ticket.begin_span(now_ns + waited_ns, SpanKind::Processing, "server processing");
+                ticket.begin_span(now_ns + waited_ns + worked_ns, SpanKind::Transfer, "response transmission");
+            }
+            sleep_until(host, now_ns + waited_ns + worked_ns + sent_ns).await;
+            HttpResponse { body: format!("{waited_ns} {worked_ns} {sent_ns}").into(), ..HttpResponse::ok() }
+        })
+        .await;
+    }
+
+    async fn browser(self: Rc<Self>, host: Host) {
+        for _ in 0..self.params.pages {
+            let page = request_tracing::trace_request(host.clone(), self.load_page(&host)).await;
+            self.log().extend(page);
+        }
+        std::future::pending().await
+    }
+
+    /// Loads a page over a new connection.
+    async fn load_page(&self, host: &Host) -> std::io::Result<PageTimings> {
+        let (started_ns, (requests, per_request)) = (host.now_ns(), self.params.requests(self.variant));
+        let mut connection = HttpConnection::open(host, "server").await?;
+        let mut page = PageTimings::default();
+        for _ in 0..requests {
+            let reply = connection.get(&format!("/{per_request}")).await?;
+            let [waited_ns, worked_ns, sent_ns] = parse_numbers(&String::from_utf8_lossy(&reply.body));
+            page.queueing_ns += waited_ns;
+            page.processing_ns += worked_ns;
+            page.transfer_ns += sent_ns;
+        }
+        Ok(PageTimings { total_ns: host.now_ns() - started_ns, ..page })
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let mean_ms = |field: fn(&PageTimings) -> u64| mean(self.log().iter().map(field)) / 1e6;
+        let total_ms = mean_ms(|page| page.total_ns);
+        vec![
+            Measurement::new(PAGE_LOAD_TIME, total_ms),
+            Measurement::new(
+                PROPAGATION,
+                total_ms - mean_ms(|page| page.queueing_ns + page.processing_ns + page.transfer_ns),
+            ),
+            Measurement::new(QUEUEING, mean_ms(|page| page.queueing_ns)),
+        ]
+    }
+
+    /// Builds a table of page loads from the browser's timings and the server's log.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let title = "page loads: browser timings and server log, in ms";
+        let mut table = EvidenceTable::new(title, &["", "median", "90 %"]);
+        let mut row = |name: &str, field: fn(&PageTimings) -> u64| {
+            let [median, high] = [0.5, 0.9].map(|quantile| percentile_ms(self.log().iter().map(field), quantile));
+            table.push_cells(&[&name, &median, &high]);
+        };
+        row("page load time", |page| page.total_ns);
+        row("time in the server's queue", |page| page.queueing_ns);
+        row("server processing time", |page| page.processing_ns);
+        vec![table]
+    }
+}

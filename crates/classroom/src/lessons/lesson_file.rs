@@ -1,0 +1,202 @@
+//! The format of the files in `lessons/`: a lesson's name, its parameters, a perturbation that breaks its claims, and
+//! its questions.
+
+use super::claim::{DecidingClaim, claim_names, is_predicted};
+use super::lesson_text::LessonText;
+use super::model::{LessonModel, ValidationError};
+use super::registry::{BuiltinLesson, LESSONS, find_builtin, lesson_names};
+use schism::scenario::limits::{MAX_TOML_VALUES, estimate_value_count};
+use schism::scenario::suggest::allowed_names_help;
+use schism::scenario::{ScenarioError, TomlDocument};
+use serde::Deserialize;
+use std::ops::Range;
+use std::sync::Arc;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+/// Returns all built-in lessons, as shown by `cargo classroom lesson list`.
+///
+/// # Panics
+/// Panics if a built-in lesson file is invalid. A test parses every file.
+pub fn builtin_lessons() -> Vec<LessonFile> {
+    LESSONS.iter().map(parse_builtin).collect()
+}
+
+/// Returns the built-in lesson with the given name.
+///
+/// # Panics
+/// Panics if the built-in lesson file is invalid. A test parses every file.
+pub fn find_lesson(name: &str) -> Option<LessonFile> {
+    find_builtin(name).map(parse_builtin)
+}
+
+fn parse_builtin(builtin: &BuiltinLesson) -> LessonFile {
+    LessonFile::parse(&format!("stories/{}.toml", builtin.name), builtin.text).expect("built-in lessons are valid")
+}
+
+/// Returns whether a TOML text is a lesson file rather than a scenario.
+pub(crate) fn is_lesson_file(text: &str) -> bool {
+    // The parser reports oversized input.
+    estimate_value_count(text) <= MAX_TOML_VALUES
+        && DeTable::parse(text).is_ok_and(|root| root.get_ref().contains_key("model"))
+}
+
+/// A parsed and validated lesson file.
+#[derive(Clone)]
+pub struct LessonFile {
+    /// The name used on the command line.
+    pub name: String,
+    /// A one-line title.
+    pub title: String,
+    /// The lesson's model, with the file's parameters.
+    pub model: Arc<dyn LessonModel>,
+    /// The model with perturbed parameters, under which at least one of the original predictions fails.
+    pub perturbed: Arc<dyn LessonModel>,
+    /// The claim on which the naive variants score worse than the others.
+    pub decides: Option<DecidingClaim>,
+    /// The text and the questions for a class.
+    pub lesson: LessonText,
+}
+
+impl std::fmt::Debug for LessonFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "LessonFile({})", self.name)
+    }
+}
+
+impl LessonFile {
+    /// Returns the lesson with its choices shuffled for `seed`. Presenting, parsing and grading must all use this copy,
+    /// because the letters of the choices depend on the seed.
+    pub fn with_shuffled_choices(&self, seed: u64) -> LessonFile {
+        LessonFile { lesson: self.lesson.clone().shuffled(seed), ..self.clone() }
+    }
+}
+
+/// The parts of a file that serde reads.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawLessonFile {
+    #[serde(rename = "version")]
+    _version: u32,
+    name: String,
+    title: String,
+    model: String,
+    decides: Option<DecidingClaim>,
+    lesson: LessonText,
+    // These are parsed separately, and declared here so that error messages list them.
+    #[serde(rename = "parameters")]
+    _parameters: serde::de::IgnoredAny,
+    #[serde(rename = "perturbed")]
+    _perturbed: serde::de::IgnoredAny,
+}
+
+impl LessonFile {
+    /// Parses and validates a lesson from TOML. `file` is the name used in error messages.
+    ///
+    /// # Errors
+    /// Returns an error if the text is not valid TOML, has an unsupported version, or does not describe a valid lesson.
+    pub fn parse(file: &str, text: &str) -> Result<LessonFile, ScenarioError> {
+        let document = TomlDocument { file, text };
+        document.check_size()?;
+        let root = DeTable::parse(text).map_err(|error| document.convert_serde_error(&error, None, 0..0))?;
+        let span = root.span();
+        document.check_version(root.get_ref())?;
+        let raw: RawLessonFile = document.deserialize(&Spanned::new(span, DeValue::Table(root.get_ref().clone())))?;
+        let span_of = |field: &str| root.get_ref().get(field).map_or(0..0, Spanned::span);
+        let Some(listed) = find_builtin(&raw.model) else {
+            let help = allowed_names_help(&raw.model, lesson_names());
+            return Err(document.error(span_of("model"), format!("unknown lesson `{}`", raw.model), help));
+        };
+        let given = &root.get_ref()["parameters"];
+        let model = (listed.parse_model)(document, given)?;
+        let perturbed =
+            (listed.parse_model)(document, &merge_parameters(document, given, &root.get_ref()["perturbed"])?)?;
+        let predictions = model.predict();
+        if let Some(decides) = raw.decides.as_ref().filter(|decides| !is_predicted(&predictions, &decides.claim)) {
+            let help = allowed_names_help(&decides.claim, claim_names(&predictions));
+            return Err(document.error(span_of("decides"), format!("unknown claim `{}`", decides.claim), help));
+        }
+        let error_in = |part: &str, ValidationError { problem, help }| document.error(span_of(part), problem, help);
+        let mut lesson = raw.lesson;
+        if text != listed.text {
+            // A user who changes a parameter does not have to rewrite the questions.
+            let shipped = parse_builtin(listed);
+            lesson.skip_unanswerable(&*model, &*shipped.model);
+            lesson.adapt_to_parameters(&*model, &*shipped.model, &shipped.lesson);
+        }
+        lesson.validate(&*model).map_err(|complaint| error_in("lesson", complaint))?;
+        lesson.questions.iter_mut().for_each(|question| question.resolve_unit(&predictions));
+        Ok(LessonFile { name: raw.name, title: raw.title, model, perturbed, decides: raw.decides, lesson })
+    }
+}
+
+/// Returns `parameters` with the entries of `changes` applied.
+fn merge_parameters<'i>(
+    document: TomlDocument<'_>,
+    parameters: &Spanned<DeValue<'i>>,
+    changes: &Spanned<DeValue<'i>>,
+) -> Result<Spanned<DeValue<'i>>, ScenarioError> {
+    let not_a_table =
+        |span: Range<usize>| document.error(span, "expected a table", "write `[parameters]`, `[perturbed]`");
+    let mut merged = parameters.get_ref().as_table().ok_or_else(|| not_a_table(parameters.span()))?.clone();
+    for (key, value) in changes.get_ref().as_table().ok_or_else(|| not_a_table(changes.span()))?.iter() {
+        merged.insert(key.clone(), value.clone());
+    }
+    Ok(Spanned::new(changes.span(), DeValue::Table(merged)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::model_description::ModelDescription;
+    use super::*;
+
+    fn error_after_edit(from: &str, to: &str) -> String {
+        let text = find_builtin("retry-storm").unwrap().text;
+        assert!(text.contains(from), "the lesson does not contain `{from}`");
+        LessonFile::parse("own.toml", &text.replacen(from, to, 1)).unwrap_err().to_plain_text()
+    }
+
+    #[test]
+    fn builtin_lessons_are_valid_and_match_their_file_names() {
+        for builtin in LESSONS {
+            let found = find_lesson(builtin.name).unwrap();
+            assert_eq!(found.name, builtin.name);
+            assert!(found.lesson.skipped.is_empty(), "{}", builtin.name);
+            assert_ne!(
+                found.perturbed.parameters(),
+                found.model.parameters(),
+                "{}: nothing is perturbed",
+                builtin.name
+            );
+            let ModelDescription { bounds, variants, .. } = found.model.description();
+            let mut texts = found.model.assumptions();
+            texts.extend(variants.iter().map(|variant| found.model.describe_variant(variant)));
+            assert!(texts.iter().all(|text| !text.contains(['{', '}'])), "{texts:?}");
+            for (name, value) in found.model.parameters() {
+                let is_derived = found.model.bounds().iter().any(|(bounded, _)| *bounded == name);
+                assert!(
+                    value.is_str() || is_derived != bounds.contains_key(&*name),
+                    "{}: bounds of {name}",
+                    builtin.name
+                );
+            }
+        }
+        assert!(find_lesson("no-such-lesson").is_none());
+    }
+
+    #[test]
+    fn parse_errors_give_location_and_allowed_values() {
+        for (from, to, part) in [
+            ("stall_s = ", "stal_s = ", "did you mean `stall_s`?"),
+            ("stall_s = 2.0", "stall_s = \"two\"", "expected f64"),
+            ("stall_s = 2.0", "stall_s = -1.0", "`stall_s` is -1\n"),
+            ("latency_ms = 5", "latency_ms = 18446744073709551615", "help: "),
+            ("model = \"retry-storm\"", "model = \"retry-strom\"", "did you mean `retry-storm`?"),
+            ("version = 1", "version = 2", "unsupported format version 2"),
+            ("correct = true\n", "", "must be correct"),
+        ] {
+            let message = error_after_edit(from, to);
+            assert!(message.starts_with("own.toml:") && message.contains(part), "{part} in:\n{message}");
+        }
+    }
+}

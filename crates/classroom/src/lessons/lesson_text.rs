@@ -1,0 +1,287 @@
+//! A lesson's text and questions, and the grading of answers.
+//!
+//! The text comes from the lesson file. A question is either multiple choice or numeric, in which case a run determines
+//! the answer. Solutions and explanations are available only from [`grade_answers`], which requires an answer.
+
+use super::choice_simulation;
+use super::claim::CheckedClaim;
+use super::model::{LessonModel, ValidationError};
+use super::question::{GradedAnswer, Question, shuffle};
+use schism::rng;
+use schism::run::RunError;
+use schism::scenario;
+use schism::scenario::suggest::allowed_names_help;
+use serde::Deserialize;
+use toml::Value;
+
+/// The text and questions of a lesson.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LessonText {
+    /// The lesson's version. Increment it whenever a change alters the meaning of an existing answer.
+    pub version: u32,
+    /// The background that is shown before any run. It must not reveal an answer.
+    pub background: String,
+    /// The variant whose evidence is shown.
+    pub evidence: String,
+    /// The takeaway, which is shown at the end.
+    pub takeaway: String,
+    /// The scenario whose run is animated in the browser after the student answers.
+    #[serde(default)]
+    pub animation: Option<String>,
+    /// The questions, in order.
+    pub questions: Vec<Question>,
+    /// The questions that are skipped because they do not apply to this file's parameters.
+    #[serde(skip)]
+    pub skipped: Vec<Question>,
+    /// The names of the parameters that differ from the built-in lesson.
+    #[serde(skip)]
+    changed: Vec<String>,
+}
+
+/// The prefix of explanations whose numbers refer to the default parameters.
+const DEFAULTS_PREFIX: &str = "With the default parameters: ";
+
+impl LessonText {
+    /// Checks that every question is well-formed and has an answer.
+    ///
+    /// # Errors
+    /// Returns an error if a question is invalid, or if the lesson names an unknown variant or scenario.
+    pub(crate) fn validate(&self, model: &dyn LessonModel) -> Result<(), ValidationError> {
+        if model.variant(&self.evidence).is_none() {
+            let help = format!("allowed: {}", model.variant_names().join(", "));
+            return Err(ValidationError::new(format!("unknown variant `{}`", self.evidence), help));
+        }
+        if let Some(animation) =
+            self.animation.as_ref().filter(|animation| scenario::find_built_in(animation).is_none())
+        {
+            let names = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
+            return Err(ValidationError::new(
+                format!("unknown scenario `{animation}`"),
+                allowed_names_help(animation, names),
+            ));
+        }
+        if self.questions.is_empty() && self.skipped.is_empty() {
+            return Err(ValidationError::new("the lesson has no questions", "write `[[lesson.questions]]`"));
+        }
+        for (number, question) in (1..).zip(&self.questions) {
+            validate_question(question, model).map_err(|ValidationError { problem, help }| {
+                ValidationError::new(format!("question {number}: {problem}"), help)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Skips the questions that have an answer under the built-in parameters but not under those of `model`.
+    pub(super) fn skip_unanswerable(&mut self, model: &dyn LessonModel, builtin: &dyn LessonModel) {
+        let is_answerable = |question: &Question| {
+            validate_question(question, model).is_ok() || validate_question(question, builtin).is_err()
+        };
+        (self.questions, self.skipped) = std::mem::take(&mut self.questions).into_iter().partition(is_answerable);
+    }
+
+    /// Records which parameters differ from the built-in lesson, and marks or removes the built-in texts that may no
+    /// longer be true. Texts written for this file are unchanged.
+    pub(super) fn adapt_to_parameters(
+        &mut self,
+        model: &dyn LessonModel,
+        builtin_model: &dyn LessonModel,
+        builtin: &LessonText,
+    ) {
+        let (current, defaults) = (model.parameters(), builtin_model.parameters());
+        let differs = |(name, _): &(&String, &Value)| current[*name] != defaults[*name];
+        let changed: Vec<(&String, &Value)> = current.iter().filter(differs).collect();
+        if changed.is_empty() {
+            return;
+        }
+        if self.background == builtin.background {
+            let changes = changed.iter().map(|(name, value)| format!("{name} is {value}, not {}", defaults[*name]));
+            self.background.push_str(&format!("\nChanged in this file: {}.\n", changes.collect::<Vec<_>>().join("; ")));
+        }
+        self.changed = changed.into_iter().map(|(name, _)| name.clone()).collect();
+        let questions = || builtin.questions.iter();
+        let is_builtin = |text: &String| {
+            let mut choices = questions().flat_map(|question| &question.choices);
+            questions().any(|question| question.explanation.as_ref() == Some(text))
+                || choices.any(|choice| choice.explanation == *text)
+        };
+        for question in &mut self.questions {
+            question.is_builtin = questions().any(|builtin| builtin.prompt == question.prompt);
+            question
+                .explanation
+                .iter_mut()
+                .filter(|text| is_builtin(text))
+                .for_each(|text| text.insert_str(0, DEFAULTS_PREFIX));
+            for choice in question.choices.iter_mut().filter(|choice| is_builtin(&choice.explanation)) {
+                // A simulated choice is explained by its run.
+                choice.explanation = choice
+                    .simulation
+                    .as_ref()
+                    .map_or(format!("{DEFAULTS_PREFIX}{}", choice.explanation), |_| String::new());
+            }
+        }
+        if self.takeaway == builtin.takeaway {
+            self.takeaway.insert_str(0, DEFAULTS_PREFIX);
+        }
+    }
+
+    /// Returns whether the correct choices must be determined with [`LessonText::compute_answer_key`].
+    pub(crate) fn needs_answer_key(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// Determines the correct choices of a modified lesson by running them.
+    ///
+    /// A question is skipped if no choice is correct or none is wrong. A built-in question is also skipped if one of
+    /// its choices sets a parameter that the file changed, because its text ("twice as fast") may no longer match its
+    /// run.
+    ///
+    /// # Errors
+    /// Returns an error if a simulation cannot be run; see [`run_grader::run::run`].
+    pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
+        for mut question in std::mem::take(&mut self.questions) {
+            let plays = question.choices.iter().filter_map(|choice| choice.simulation.as_ref());
+            let mut parameters = plays.flat_map(|play| play.parameters.keys());
+            let is_changed = |name: &String| name != "duration_s" && self.changed.contains(name);
+            let is_clear = !question.is_builtin || !parameters.any(is_changed);
+            let is_kept = question.criteria.is_empty()
+                || is_clear && choice_simulation::mark_choices(model, &mut question, seed)?;
+            if is_kept { &mut self.questions } else { &mut self.skipped }.push(question);
+        }
+        Ok(())
+    }
+
+    /// Shuffles the choices of each question, deterministically for `seed`.
+    pub(super) fn shuffled(mut self, seed: u64) -> LessonText {
+        let questions = self.questions.iter_mut().enumerate();
+        questions.for_each(|(number, question)| shuffle(&mut question.choices, seed, number));
+        self
+    }
+
+    /// Parses comma-separated answers (letters and numbers), one per question.
+    ///
+    /// # Errors
+    /// Returns an error if the number of answers is wrong or an answer is not valid for its question.
+    pub(crate) fn parse_answers(&self, text: &str) -> Result<Vec<String>, ValidationError> {
+        let parts: Vec<String> = text.split(',').map(|part| part.trim().to_lowercase()).collect();
+        if parts.len() != self.questions.len() {
+            let help = format!("example: {}", self.example_answers());
+            return Err(ValidationError::new(
+                format!("expected {} answers, found {}", self.questions.len(), parts.len()),
+                help,
+            ));
+        }
+        self.questions.iter().zip(parts).map(|(question, part)| question.parse_answer(&part)).collect()
+    }
+
+    /// Returns an example of well-formed answers.
+    pub fn example_answers(&self) -> String {
+        let example = |question: &Question| if question.choices.is_empty() { "50" } else { "a" };
+        self.questions.iter().map(example).collect::<Vec<_>>().join(",")
+    }
+}
+
+/// Checks that a question is well-formed and has an answer under `model`.
+fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(), ValidationError> {
+    let invalid = |problem: &str, help: &str| Err(ValidationError::new(problem, help));
+    if question.explanation.is_some() != question.as_numeric().is_some() {
+        let help = "set `explanation` on a numeric question, or on each choice of a multiple-choice question";
+        return invalid("missing or misplaced explanation", help);
+    }
+    if let Some((claim, variant, _)) = question.as_numeric() {
+        if !question.choices.is_empty() {
+            return invalid("a numeric question cannot have choices", "split it into two questions");
+        }
+        let predictions = model.predict();
+        if !predictions.iter().any(|known| known.claim == claim && known.variant == variant) {
+            let known = predictions.iter().map(|known| format!("`{}` of `{}`", known.claim, known.variant));
+            let known: Vec<_> = known.collect();
+            return invalid("unknown claim or variant", &format!("allowed: {}", known.join(", ")));
+        }
+    } else if question.answers.is_some() {
+        return invalid("`answers` is only allowed on a numeric question", "remove `answers`");
+    } else if question.choices.iter().filter(|choice| choice.correct).count() != 1 || question.choices.len() > 26 {
+        let help = "set `claim`, `variant` and `tolerance`, or `choices` with exactly one `correct = true`";
+        return invalid("exactly one choice must be correct", help);
+    }
+    choice_simulation::validate_simulations(model, question)
+}
+
+/// Grades the answers to all questions against the measured claims.
+pub fn grade_answers(lesson: &LessonText, answer: &[String], claims: &[CheckedClaim]) -> Vec<GradedAnswer> {
+    lesson.questions.iter().zip(answer).map(|(question, answer)| question.grade(answer, claims)).collect()
+}
+
+/// Returns the number of correct answers.
+pub(crate) fn score(graded: &[GradedAnswer]) -> usize {
+    graded.iter().filter(|graded| graded.right).count()
+}
+
+/// Derives the seed of a student's run. Each student gets a different run, which the teacher can reproduce.
+pub fn student_seed(student: &str, lesson: &str) -> u64 {
+    rng::hash_bytes(rng::hash_bytes(0, lesson.as_bytes()), student.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::lesson_file::find_lesson;
+    use super::*;
+
+    fn lesson() -> LessonText {
+        find_lesson("pool-exhaustion").unwrap().lesson
+    }
+
+    #[test]
+    fn invalid_answers_report_allowed_values() {
+        let lesson = lesson();
+        assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
+        for (text, part) in [
+            ("1", "found 1"),
+            ("x,a", "not a number"),
+            ("nan,a", "not a number"),
+            ("1,z", "allowed: a, b"),
+            ("150,a", "`150` is out of range allowed: 0 to 100"),
+            ("100.1 %,a", "allowed: 0 to 100"),
+            ("-1,a", "allowed: 0 to 100"),
+        ] {
+            let ValidationError { problem, help } = lesson.parse_answers(text).unwrap_err();
+            assert!(format!("{problem} {help}").contains(part), "{text}: {problem}, {help}");
+        }
+        assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
+        assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
+        let page = find_lesson("latency-not-bandwidth").unwrap().lesson;
+        assert_eq!(page.parse_answers("4900 ms,a").unwrap(), ["4900", "a"]);
+        assert!(page.parse_answers("-1,a").unwrap_err().help.contains("0 or more ms"));
+    }
+
+    #[test]
+    fn numbers_are_graded_by_the_run_and_choices_by_the_file() {
+        let lesson = lesson();
+        let (claim, variant, within) = lesson.questions[0].as_numeric().unwrap();
+        let claims = [CheckedClaim {
+            name: claim.into(),
+            says: None,
+            variant: variant.into(),
+            predicted: 0.0,
+            measured: Some(40.0),
+            unit: "%".into(),
+            tolerance: 1.0,
+            holds: false,
+            because: String::new(),
+        }];
+        let correct = lesson.questions[1].choices.iter().position(|choice| choice.correct).unwrap();
+        let letter = |index: usize| super::super::question::choice_letter(index).to_string();
+        let near = [(39.9 + within).to_string(), letter(correct)];
+        assert!(grade_answers(&lesson, &near, &claims).iter().all(|graded| graded.right));
+        let far = [(40.1 + within).to_string(), letter((correct + 1) % 3)];
+        let graded = grade_answers(&lesson, &far, &claims);
+        assert!(graded.iter().all(|graded| !graded.right && !graded.solution.is_empty()), "{graded:?}");
+        assert!(!grade_answers(&lesson, &near, &[])[0].right, "an unmeasured claim makes no answer correct");
+    }
+
+    #[test]
+    fn seeds_differ_by_student_and_lesson() {
+        assert_ne!(student_seed("ada", "retry-storm"), student_seed("bob", "retry-storm"));
+        assert_ne!(student_seed("ada", "retry-storm"), student_seed("ada", "dns-outage"));
+    }
+}

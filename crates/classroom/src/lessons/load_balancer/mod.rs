@@ -1,0 +1,416 @@
+//! The `load-balancer` lesson: how each balancing policy handles a slow server, a fast-failing server and a server that
+//! is removed, and what happens when the load balancer itself crashes or is overloaded.
+//!
+//! Least connections equalizes the number of requests in flight, so a server's request rate is inversely proportional
+//! to its response time. A server that is f times slower gets 1 / (1 + f (n - 1)) of the requests, and one that fails
+//! immediately gets nearly all of them. A load balancer with a fraction of a core has a capacity of C = cores /
+//! (c_tls + c_pass) requests per second. Under a load lambda' > C, the first request times out after C (T - W) /
+//! (lambda' - C) + T.
+
+mod hosts;
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Predictions, Tolerance};
+use super::components::{BalancingPolicy, balancer_name, server_name};
+use super::model::{
+    DerivedValue, HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
+};
+use super::model_description::LessonVariant;
+use super::simulation::{assign_random_kinds, blackhole, paced_arrivals_with_surge, timed_fault, workload_rng};
+use hosts::Sim;
+use schism::fault::model::Fault;
+use schism::run::RunError;
+use serde::{Deserialize, Serialize};
+
+const SENT_TO_SLOW: &str = "requests sent to the slow server";
+const SERVED_WHILE_SLOW: &str = "served in time, one server slow";
+const CLIENTS_AFFECTED: &str = "clients with a failed request, one server slow";
+const ERROR_RATE: &str = "error rate, one server failing";
+const ERRORS_UNTIL_EJECTED: &str = "errors until the failing server is ejected";
+const CLIENTS_REMAPPED: &str = "clients remapped when a server is removed";
+const SERVED_BALANCER_DOWN: &str = "served in time, one balancer down";
+const FIRST_TIMEOUT: &str = "time to first timeout in the surge";
+const SERVED_IN_SURGE: &str = "served in time, late in the surge";
+
+/// The indexes of the slow server and of the failing server. The last server is the one that is removed.
+const SLOW_SERVER: usize = 0;
+const FAILING_SERVER: usize = 1;
+/// The time at which the first server becomes slow, in seconds.
+const SLOW_AT_S: f64 = 8.0;
+/// The gap between two incidents, in seconds, in addition to the time that a queue takes to drain.
+const GAP_S: f64 = 1.0;
+/// The length of a server's maintenance window, in seconds.
+const MAINTENANCE_S: f64 = 4.0;
+/// The length of the measurement window at the end of the surge, in seconds.
+const WINDOW_S: f64 = 4.0;
+
+/// The health check paths. A shallow check tests that the process is running; a deep check tests that it can serve
+/// requests.
+const SHALLOW: &str = "/health";
+const DEEP: &str = "/health/work";
+
+/// The configuration of a variant.
+struct Design {
+    policy: BalancingPolicy,
+    /// Whether health checks are deep rather than shallow.
+    has_deep_checks: bool,
+    tls_at_servers: bool,
+    balancers: usize,
+}
+
+fn design(variant: &str) -> Design {
+    let shallow = |policy| Design { policy, has_deep_checks: false, tls_at_servers: false, balancers: 1 };
+    let deep = Design { has_deep_checks: true, ..shallow(BalancingPolicy::LeastConnections) };
+    match variant {
+        "round-robin" => shallow(BalancingPolicy::RoundRobin),
+        "least-connections" => shallow(BalancingPolicy::LeastConnections),
+        "ip-hash" => shallow(BalancingPolicy::IpHash),
+        "deep-checks" => deep,
+        "consistent-hash" => Design { policy: BalancingPolicy::ConsistentHash, ..deep },
+        "tls-at-servers" => Design { tls_at_servers: true, ..deep },
+        "two-balancers" => Design { balancers: 2, ..deep },
+        _ => unreachable!("the description has no variant `{variant}`"),
+    }
+}
+
+/// The lesson's parameters, documented with their symbols in `lessons/load-balancer.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LoadBalancer {
+    clients: u32,
+    requests_per_s: f64,
+    servers: u32,
+    workers: u32,
+    work_s: f64,
+    slow_factor: f64,
+    slow_s: f64,
+    fails_in_s: f64,
+    failing_s: f64,
+    check_interval_s: f64,
+    failed_checks: u32,
+    tls_s: f64,
+    pass_s: f64,
+    balancer_cores: f64,
+    timeout_s: f64,
+    connect_s: f64,
+    down_s: f64,
+    surge_per_s: f64,
+    surge_s: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl LoadBalancer {
+    /// Returns the network time of a request: one round trip to connect and one for the request.
+    fn network_s(&self) -> f64 {
+        4.0 * self.latency_ms as f64 / 1000.0
+    }
+
+    /// Returns the response time of a server that is `factor` times slower, as seen by the load balancer.
+    fn response_s(&self, factor: f64) -> f64 {
+        factor * self.work_s + self.network_s()
+    }
+
+    /// Returns the response time of the failing server, as seen by the load balancer.
+    fn error_s(&self) -> f64 {
+        self.fails_in_s + self.network_s()
+    }
+
+    /// Returns the fraction of requests that least connections sends to the one server whose response time is
+    /// `latency_s`.
+    fn least_connections_fraction(&self, latency_s: f64) -> f64 {
+        1.0 / (1.0 + latency_s / self.response_s(1.0) * f64::from(self.servers - 1))
+    }
+
+    /// Returns the slow server's arrival rate under round-robin and its capacity, in requests per second.
+    fn slow_server_rates(&self) -> (f64, f64) {
+        let capacity = f64::from(self.workers) / (self.slow_factor * self.work_s);
+        (self.requests_per_s / f64::from(self.servers), capacity)
+    }
+
+    /// Returns the time until the slow server's queueing delay exceeds the client timeout at `capacity_per_s` requests
+    /// per second, or infinity if it never does.
+    fn time_to_overload_s(&self, per_s: f64) -> f64 {
+        let capacity = self.slow_server_rates().1;
+        let max_wait_s = self.timeout_s - self.slow_factor * self.work_s - 2.0 * self.network_s();
+        if per_s > capacity { (max_wait_s * capacity / (per_s - capacity)).max(0.0) } else { f64::INFINITY }
+    }
+
+    /// Returns an upper bound on the time that the slow server's queue takes to drain.
+    fn drain_s(&self) -> f64 {
+        // Hashing may send the server a third more requests than round-robin.
+        let (per_s, capacity) = (1.3 * self.slow_server_rates().0, self.slow_server_rates().1);
+        let usual = f64::from(self.workers) / self.work_s;
+        self.slow_s * (per_s - capacity).max(0.0) / (usual - per_s).max(1.0) + self.timeout_s
+    }
+
+    /// Returns the measurement window while a server is slow.
+    fn slow_window_s(&self) -> (f64, f64) {
+        (SLOW_AT_S + self.slow_s / 2.0 - self.timeout_s / 2.0, SLOW_AT_S + self.slow_s - self.timeout_s)
+    }
+
+    fn fails_at_s(&self) -> f64 {
+        (SLOW_AT_S + self.slow_s + self.drain_s() + GAP_S).ceil()
+    }
+
+    /// Returns the maximum time needed to eject a failing server.
+    fn ejection_s(&self) -> f64 {
+        f64::from(self.failed_checks) * self.check_interval_s + self.network_s()
+    }
+
+    fn failing_window_s(&self) -> (f64, f64) {
+        (self.fails_at_s() + self.ejection_s(), self.fails_at_s() + self.failing_s - self.timeout_s)
+    }
+
+    fn leaves_at_s(&self) -> f64 {
+        self.fails_at_s() + self.failing_s + self.ejection_s().ceil() + GAP_S
+    }
+
+    fn crashes_at_s(&self) -> f64 {
+        self.leaves_at_s() + MAINTENANCE_S + GAP_S
+    }
+
+    fn down_window_s(&self) -> (f64, f64) {
+        (self.crashes_at_s(), self.crashes_at_s() + self.down_s - self.timeout_s)
+    }
+
+    fn surge_at_s(&self) -> f64 {
+        self.crashes_at_s() + self.down_s + self.timeout_s.ceil() + GAP_S
+    }
+
+    fn surge_ends_s(&self) -> f64 {
+        self.surge_at_s() + self.surge_s
+    }
+
+    /// Returns the CPU time of a request at a load balancer.
+    fn balancer_work_s(&self, design: &Design) -> f64 {
+        (self.pass_s + if design.tls_at_servers { 0.0 } else { self.tls_s }) / self.balancer_cores
+    }
+
+    /// Returns a load balancer's capacity C, in requests per second.
+    fn capacity_per_s(&self, design: &Design) -> f64 {
+        1.0 / self.balancer_work_s(design)
+    }
+
+    fn all_servers(&self) -> Vec<usize> {
+        (0..self.servers as usize).collect()
+    }
+
+    /// Returns the fraction of clients that hash to `server`, or `None` if the policy does not hash.
+    fn hashed_fraction(&self, policy: BalancingPolicy, server: usize) -> Option<f64> {
+        let all = self.all_servers();
+        let assignments =
+            (0..self.clients).map(|client| policy.by_address(client, &all)).collect::<Option<Vec<_>>>()?;
+        let count = assignments.iter().filter(|picked| **picked == server).count();
+        Some(count as f64 / f64::from(self.clients))
+    }
+
+    /// Returns the fraction of clients that hash to a different server when the last one is removed.
+    fn remapped_fraction(&self, policy: BalancingPolicy) -> Option<f64> {
+        let (all, rest) = (self.all_servers(), &self.all_servers()[..self.servers as usize - 1]);
+        let moves = (0..self.clients)
+            .map(|client| Some(policy.by_address(client, &all)? != policy.by_address(client, rest)?))
+            .collect::<Option<Vec<_>>>()?;
+        Some(moves.iter().filter(|moves| **moves).count() as f64 / f64::from(self.clients))
+    }
+
+    /// Returns the tolerance for the fraction of requests sent to one server. With a hashing policy, the fraction
+    /// depends on which clients happen to send.
+    fn fraction_tolerance(policy: BalancingPolicy, fraction: f64, sample_size: f64) -> Tolerance {
+        match policy {
+            BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => Relative(0.15),
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
+                Tolerance::for_proportion(fraction, sample_size)
+            }
+        }
+    }
+
+    /// Adds the predictions for a slow server: its fraction of the requests, the availability, and the affected
+    /// clients.
+    fn predict_slow(&self, name: &'static str, policy: BalancingPolicy, claims: &mut Predictions) {
+        let servers = f64::from(self.servers);
+        let (from_s, until_s) = self.slow_window_s();
+        let requests = self.requests_per_s * (until_s - from_s);
+        let (sent, rationale) = match policy {
+            BalancingPolicy::RoundRobin => (1.0 / servers, "1 / n"),
+            BalancingPolicy::LeastConnections => (
+                self.least_connections_fraction(self.response_s(self.slow_factor)),
+                "equal numbers in flight: 1 / (1 + f (n - 1))",
+            ),
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
+                (self.hashed_fraction(policy, SLOW_SERVER).unwrap_or_default(), "the clients that hash to this server")
+            }
+        };
+        claims.add(
+            SENT_TO_SLOW,
+            name,
+            (100.0 * sent, "%"),
+            Self::fraction_tolerance(policy, sent, requests),
+            rationale,
+        );
+        let per_s = sent * self.requests_per_s;
+        let capacity = self.slow_server_rates().1;
+        let responds_in_time = self.response_s(self.slow_factor) + self.network_s() < 0.9 * self.timeout_s;
+        let per_client = requests / f64::from(self.clients);
+        let (lost, hit, rationale) = if per_s < 0.8 * capacity && responds_in_time {
+            (0.0, 0.0, "the server is slow but keeps up")
+        } else if SLOW_AT_S + 1.2 * self.time_to_overload_s(per_s) < from_s {
+            let hit = match policy {
+                BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => sent * (1.0 - (-per_client).exp()),
+                BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => 1.0 - (-per_client * sent).exp(),
+            };
+            (sent, hit, "the server gets more than w / (f s), so its clients time out before it responds")
+        } else {
+            return;
+        };
+        let served = match policy {
+            BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => Absolute(2.0),
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => Tolerance::for_proportion(sent, requests),
+        };
+        claims.add(SERVED_WHILE_SLOW, name, (100.0 * (1.0 - lost), "%"), served, rationale);
+        let rationale = match policy {
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => "always the same clients",
+            _ => "1 - (1 - 1 / n)^k for a client with k requests, where k is about lambda t / c",
+        };
+        let within = if hit == 0.0 { Absolute(2.0) } else { Tolerance::for_proportion(hit, f64::from(self.clients)) };
+        claims.add(CLIENTS_AFFECTED, name, (100.0 * hit, "%"), within, rationale);
+    }
+
+    /// Adds the predictions for a server that fails immediately.
+    fn predict_failing(&self, name: &'static str, design: &Design, claims: &mut Predictions) {
+        let (from_s, until_s) = self.failing_window_s();
+        let requests = self.requests_per_s * (until_s - from_s);
+        let (sent, rationale) = match design.policy {
+            BalancingPolicy::RoundRobin => (1.0 / f64::from(self.servers), "1 / n"),
+            BalancingPolicy::LeastConnections => (
+                self.least_connections_fraction(self.error_s()),
+                "the fastest responder gets the most requests: 1 / (1 + f (n - 1)), f < 1",
+            ),
+            policy => (
+                self.hashed_fraction(policy, FAILING_SERVER).unwrap_or_default(),
+                "the clients that hash to this server",
+            ),
+        };
+        if !design.has_deep_checks {
+            let tolerance = Self::fraction_tolerance(design.policy, sent, requests);
+            return claims.add(ERROR_RATE, name, (100.0 * sent, "%"), tolerance, rationale);
+        }
+        let rationale = "the server fails its health checks and is ejected";
+        claims.add(ERROR_RATE, name, (0.0, "%"), Absolute(1.0), rationale);
+        if design.policy != BalancingPolicy::LeastConnections {
+            // There are too few errors for a reliable prediction.
+            return;
+        }
+        let per_s = sent * self.requests_per_s;
+        let until = per_s * (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
+        // The phase of the health checks is random.
+        let width = Absolute(per_s * (self.check_interval_s / 2.0 + self.network_s()) + 0.15 * until);
+        let rationale = "the server's fraction of lambda, for between (k - 1) I and k I";
+        claims.add(ERRORS_UNTIL_EJECTED, name, (until, "errors"), width, rationale);
+    }
+
+    /// Adds the predictions for a crash of the load balancer and for the surge.
+    fn predict_balancer(&self, name: &'static str, design: &Design, claims: &mut Predictions) {
+        let (served, rationale) = match design.balancers {
+            1 => (0.0, "the load balancer is a single point of failure"),
+            _ => (100.0, "clients that cannot connect fail over to the other load balancer"),
+        };
+        claims.add(SERVED_BALANCER_DOWN, name, (served, "%"), Absolute(2.0), rationale);
+        let capacity = self.capacity_per_s(design);
+        let each_per_s = self.surge_per_s / design.balancers as f64;
+        if each_per_s <= 0.95 * capacity {
+            let rationale = "lambda' (c_tls + c_pass) < cores per load balancer";
+            return claims.add(SERVED_IN_SURGE, name, (100.0, "%"), Absolute(2.0), rationale);
+        }
+        let waits_s = self.timeout_s - self.response_s(1.0) - self.network_s();
+        let first_s = capacity * waits_s / (each_per_s - capacity);
+        if each_per_s > capacity && 1.2 * first_s + WINDOW_S <= self.surge_s {
+            let rationale =
+                "C (T - W) / (lambda' - C) until the request arrives, plus T, where C = cores / (c_tls + c_pass)";
+            let first_timeout = (first_s + self.timeout_s, "s");
+            claims.add(FIRST_TIMEOUT, name, first_timeout, Absolute(0.15 * first_s), rationale);
+            let rationale = "the queueing delay exceeds T - W, and abandoned requests stay in the queue";
+            claims.add(SERVED_IN_SURGE, name, (0.0, "%"), Absolute(2.0), rationale);
+        }
+    }
+}
+
+impl LessonModel for LoadBalancer {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let servers = f64::from(self.servers);
+        let usual = f64::from(self.workers) / self.work_s;
+        let capacity = self.capacity_per_s(&design("round-robin"));
+        vec![
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+            // Hashing may send one server 50 % more requests than another.
+            ("requests_per_s", 10.0..=(0.9 * capacity).min(0.7 * usual * (servers - 1.0)).min(500.0)),
+            ("timeout_s", self.response_s(1.0) + 2.0 * self.network_s() + 0.1..=10.0),
+            ("connect_s", self.network_s()..=self.timeout_s - self.response_s(1.0) - 2.0 * self.network_s()),
+            ("slow_s", 3.0 * self.timeout_s..=30.0),
+            ("fails_in_s", 0.0..=self.work_s),
+            ("failing_s", self.ejection_s() + self.timeout_s + 1.0..=30.0),
+            ("down_s", self.timeout_s + 2.0..=30.0),
+            ("surge_per_s", self.requests_per_s..=(0.8 * usual * servers).min(1000.0)),
+            ("surge_s", WINDOW_S + 1.0..=60.0),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![
+            ("surge_at_s", self.surge_at_s()),
+            ("surge_ends_s", self.surge_ends_s()),
+            ("with_tls_s", self.pass_s + self.tls_s),
+            ("slow_at_s", SLOW_AT_S),
+            ("fails_at_s", self.fails_at_s()),
+            ("leaves_at_s", self.leaves_at_s()),
+            ("returns_at_s", self.leaves_at_s() + MAINTENANCE_S),
+            ("crashes_at_s", self.crashes_at_s()),
+            ("restarts_at_s", self.crashes_at_s() + self.down_s),
+            ("window_s", WINDOW_S),
+        ]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        for LessonVariant { name, .. } in self.variants() {
+            let design = &design(name);
+            self.predict_slow(name, design.policy, claims);
+            self.predict_failing(name, design, claims);
+            let (moved, rationale) = match (design.policy, self.remapped_fraction(design.policy)) {
+                (BalancingPolicy::RoundRobin, _) => {
+                    (Some(1.0 - 1.0 / f64::from(self.servers)), "round-robin has no client affinity")
+                }
+                (BalancingPolicy::IpHash, moved) => {
+                    (moved, "a hash modulo n and modulo n - 1 agree for 1 / n of the addresses")
+                }
+                (_, moved) => (moved, "only the clients of the removed server, about 1 / n"),
+            };
+            if let Some(moved) = moved {
+                let within = Tolerance::for_proportion(moved, f64::from(self.clients));
+                claims.add(CLIENTS_REMAPPED, name, (100.0 * moved, "%"), within, rationale);
+            }
+            self.predict_balancer(name, design, claims);
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let quiet = (self.requests_per_s, self.surge_at_s());
+        assign_random_kinds(
+            paced_arrivals_with_surge(&mut stream, quiet, (self.surge_per_s, self.surge_s)),
+            &mut stream,
+            self.clients,
+        )
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        vec![timed_fault(self.crashes_at_s(), self.down_s, blackhole(balancer_name(0)))]
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.surge_ends_s() + self.timeout_s + 1.0, self.latency_ms)
+            .hosts(self.servers as usize, server_name, Sim::server)
+            .hosts(design(setup.variant).balancers, balancer_name, |sim, host, _| sim.balancer(host))
+            .host("clients", Sim::clients)
+            .run(Sim::measure, Sim::evidence)
+    }
+}

@@ -1,0 +1,440 @@
+//! The `million-connections` lesson: each phone keeps a connection to a gateway, which forwards its messages to a
+//! backend.
+//!
+//! N idle connections cost N times as much as one in memory, file descriptors and keep-alives, and take N / (accept
+//! rate) to reconnect. A gateway that opens one backend connection per phone needs two sockets per phone, plus an
+//! ephemeral port. One source address has 28,232 ports per backend (32,768 to 60,999 on Linux), so a million phones
+//! need 36 pairs of source address and backend.
+//!
+//! Only a sample of the phones is simulated, with the ports and the accept rate scaled down to match. The measurements
+//! are then extrapolated to all phones.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components::{self, BalancingPolicy, ServerPicker};
+use super::evidence::{EvidenceTable, percent, seconds};
+use super::model::{DerivedValue, HasDescription, LessonModel, ParameterBound, VariantResults, VariantSetup};
+use super::model_description::LessonVariant;
+use super::request_tracing::{self, CallGuard, CallKey, TraceContext};
+use super::simulation::{count_in, host_id, secs_to_ns, sleep_until};
+use schism::host::Host;
+use schism::host::stream::Stream;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::{mpsc, oneshot};
+
+const ONE_ADDRESS: &str = "one-address";
+const MANY_ADDRESSES: &str = "many-addresses";
+const SHARED: &str = "shared-connections";
+
+const CONNECTED: &str = "phones connected";
+const RECONNECT_TIME: &str = "time to reconnect all phones";
+const ADDRESSES: &str = "addresses in use";
+const DESCRIPTORS: &str = "descriptors, extrapolated";
+const MEMORY: &str = "memory, extrapolated";
+const KEEP_ALIVES: &str = "keep-alives, extrapolated";
+
+/// The number of ephemeral ports: 32,768 to 60,999, Linux's default `net.ipv4.ip_local_port_range`.
+const EPHEMERAL_PORTS: f64 = 28_232.0;
+/// The port on which the gateway and the backend listen.
+const PORT: u16 = 5222;
+/// The time at which the gateway restarts and all phones reconnect, in seconds.
+const RESTART_S: f64 = 1.0;
+/// The maximum of a phone's uniformly random retry delay, in seconds.
+const MAX_RETRY_DELAY_S: f64 = 10.0;
+/// A phone's connection timeout, in seconds.
+const CONNECT_TIMEOUT_S: f64 = 60.0;
+/// The number of shared backend connections.
+const SHARED_CONNECTIONS: usize = 8;
+/// The one-byte message that phones, the gateway and the backend exchange.
+const PING: u8 = b'.';
+/// The span label of the gateway's call to the backend.
+const BACKEND_CALL_LABEL: &str = "request from the gateway to the backend";
+
+/// The lesson's parameters, documented with their symbols in `lessons/million-connections.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct MillionConnections {
+    phones: u32,
+    one_in: u32,
+    addresses: u32,
+    accepted_per_s: f64,
+    keep_alive_s: f64,
+    socket_kb: f64,
+    session_kb: f64,
+    open_files: u32,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl MillionConnections {
+    /// Returns the number of simulated phones.
+    fn simulated_phones(&self) -> u32 {
+        self.phones / self.one_in
+    }
+
+    /// Scales a value from the simulated sample to all phones.
+    fn extrapolate(&self, simulated: f64) -> f64 {
+        simulated * f64::from(self.one_in)
+    }
+
+    /// Returns the number of simulated ports per source address.
+    fn ports_per_address(&self) -> u32 {
+        (EPHEMERAL_PORTS / f64::from(self.one_in)) as u32
+    }
+
+    /// Returns the number of simulated ports for backend connections, or `None` if connections are shared.
+    fn simulated_ports(&self, variant: &str) -> Option<u32> {
+        match variant {
+            ONE_ADDRESS => Some(self.ports_per_address()),
+            MANY_ADDRESSES => Some(self.ports_per_address() * self.addresses),
+            _ => None,
+        }
+    }
+
+    /// Returns the number of file descriptors per phone.
+    fn descriptors(&self, variant: &str) -> f64 {
+        if variant == SHARED { 1.0 } else { 2.0 }
+    }
+
+    /// Returns the number of phones, out of all, that eventually connect.
+    fn connected(&self, variant: &str) -> f64 {
+        let files = f64::from(self.open_files) / self.descriptors(variant);
+        let ports = self.simulated_ports(variant).map_or(f64::INFINITY, |ports| self.extrapolate(f64::from(ports)));
+        f64::from(self.phones).min(ports).min(files)
+    }
+
+    /// Returns the time needed to accept every phone once.
+    fn reconnect_s(&self) -> f64 {
+        f64::from(self.phones) / self.accepted_per_s
+    }
+
+    /// Returns the period in which keep-alives are counted, in seconds. Each connected phone sends exactly one in it.
+    fn keep_alive_window_s(&self) -> (f64, f64) {
+        let from_s = RESTART_S + 1.3 * self.reconnect_s() + 2.0 * MAX_RETRY_DELAY_S;
+        (from_s, from_s + self.keep_alive_s)
+    }
+}
+
+type Sim = components::LessonSim<MillionConnections, Log>;
+
+/// The observations recorded during a run.
+#[derive(Default)]
+struct Log {
+    /// The time at which each phone connected.
+    connected_ns: BTreeMap<u32, u64>,
+    sockets: Rc<Gauge>,
+    sessions: Rc<Gauge>,
+    /// The ports used for backend connections.
+    ports: Rc<Gauge>,
+    /// The number of connections that the gateway closed for lack of a port or a file descriptor.
+    rejected: u32,
+    /// The arrival times of keep-alives.
+    keep_alives_ns: Vec<u64>,
+}
+
+/// The current and peak usage of one of the gateway's resources.
+#[derive(Default)]
+struct Gauge {
+    used: Cell<u32>,
+    peak: Cell<u32>,
+}
+
+/// One unit of a resource, which is released on drop.
+struct Lease(Rc<Gauge>);
+
+impl Gauge {
+    fn lease(self: &Rc<Self>) -> Lease {
+        self.used.update(|used| used + 1);
+        self.peak.update(|peak| peak.max(self.used.get()));
+        Lease(self.clone())
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.0.used.update(|used| used - 1);
+    }
+}
+
+impl LessonModel for MillionConnections {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let min = (f64::from(self.phones) / 20_000.0).ceil().max(1.0);
+        vec![
+            // Simulate 500 to 20,000 phones, with at least ten ports per address.
+            ("one_in", min..=(f64::from(self.phones) / 500.0).min(EPHEMERAL_PORTS / 10.0).floor()),
+            ("accepted_per_s", f64::from(self.phones) / 300.0..=f64::from(self.phones) / 50.0),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![("run_phones", self.simulated_phones().into()), ("again_s", MAX_RETRY_DELAY_S)]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let relative = Relative(0.15);
+        for LessonVariant { name, .. } in self.variants() {
+            let connected = self.connected(name);
+            let rationale = match *name {
+                SHARED => "no resource is exhausted",
+                _ => "the minimum of N, 28,232 ports per address, and half of the descriptors",
+            };
+            let percent = 100.0 * connected / f64::from(self.phones);
+            claims.add(CONNECTED, name, (percent, "%"), Absolute(1.0), rationale);
+            // Phones that cannot connect retry forever.
+            if connected >= f64::from(self.phones) {
+                claims.add(RECONNECT_TIME, name, (self.reconnect_s(), "s"), relative, "N / mu");
+            }
+            if *name != SHARED {
+                let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
+                let rationale = "connected phones / 28,232, rounded up, since there is one backend";
+                claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
+            }
+            let descriptors = self.descriptors(name) * connected;
+            let rationale = match *name {
+                SHARED => "one per phone, plus the shared connections",
+                _ => "two per connected phone",
+            };
+            claims.add(DESCRIPTORS, name, (descriptors, "fds"), relative, rationale);
+            let memory = (descriptors * self.socket_kb + connected * self.session_kb) / 1e6;
+            claims.add(MEMORY, name, (memory, "GB"), relative, "descriptors x s + phones x c");
+            claims.add(KEEP_ALIVES, name, (connected / self.keep_alive_s, "/s"), relative, "connected phones / I");
+        }
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.keep_alive_window_s().1 + 1.0, self.latency_ms)
+            .host("backend", |_, host| backend(host))
+            .host("gateway", Sim::gateway)
+            .host("phones", Sim::phones)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+/// Sends a ping and waits for the response.
+async fn exchange(stream: &mut Stream) -> io::Result<()> {
+    stream.write_all(&[PING]).await?;
+    stream.read_u8().await.map(drop)
+}
+
+/// Runs an echo server with no connection limit.
+async fn backend(host: Host) {
+    let listener = host.listen(PORT).expect("the backend's port is free");
+    loop {
+        let mut stream = listener.accept().await;
+        host.spawn(async move {
+            // The task ends when the peer disconnects.
+            while let Ok(byte) = stream.read_u8().await {
+                if stream.write_all(&[byte]).await.is_err() {
+                    return;
+                }
+            }
+        });
+    }
+}
+
+/// A queued backend call: its trace context, and the channel that signals completion.
+type BackendCall = (Option<TraceContext>, oneshot::Sender<()>);
+
+/// The shared backend connections, which are used round-robin.
+struct SharedConnections(ServerPicker, Vec<mpsc::UnboundedSender<BackendCall>>);
+
+impl Sim {
+    /// Allocates a file descriptor, or returns `None` at the limit.
+    fn open_descriptor(&self) -> Option<Lease> {
+        let sockets = &self.log().sockets;
+        (sockets.used.get() < self.params.open_files / self.params.one_in).then(|| sockets.lease())
+    }
+
+    async fn gateway(self: Rc<Self>, host: Host) {
+        let count = if self.variant == SHARED { SHARED_CONNECTIONS } else { 0 };
+        let connection = |_| {
+            let (connection, calls) = mpsc::unbounded_channel();
+            host.spawn(self.clone().forward_calls(host.clone(), calls));
+            connection
+        };
+        let connections = Rc::new(SharedConnections(
+            ServerPicker::new(BalancingPolicy::RoundRobin, count, 0),
+            (0..count).map(connection).collect(),
+        ));
+        sleep_until(&host, secs_to_ns(RESTART_S)).await;
+        let listener = host.listen(PORT).expect("the gateway's port is free");
+        let accept_ns = secs_to_ns(f64::from(self.params.one_in) / self.params.accepted_per_s);
+        let mut free_ns = 0;
+        loop {
+            let idle_ns = host.now_ns();
+            let stream = listener.accept().await;
+            // Schedule from the exact end of the previous accept, even though its timer was rounded up to a tick.
+            let begin_ns = if host.now_ns() > idle_ns { host.now_ns() } else { free_ns };
+            free_ns = begin_ns + accept_ns;
+            sleep_until(&host, free_ns).await;
+            // The task ends when the phone disconnects.
+            host.spawn(self.clone().serve(host.clone(), stream, connections.clone()));
+        }
+    }
+
+    /// Forwards queued calls over one connection, one at a time.
+    async fn forward_calls(self: Rc<Self>, host: Host, mut calls: mpsc::UnboundedReceiver<BackendCall>) {
+        let Some(_descriptor) = self.open_descriptor() else { return };
+        let Ok(mut stream) = host.connect("backend", PORT).await else { return };
+        while let Some((context, done)) = calls.recv().await {
+            context
+                .into_iter()
+                .for_each(|context| context.begin_span(host.now_ns(), SpanKind::Distance, BACKEND_CALL_LABEL));
+            if exchange(&mut stream).await.is_err() {
+                return;
+            }
+            // The phone may have disconnected.
+            let _ = done.send(());
+        }
+    }
+
+    fn reject(&self) -> io::Error {
+        self.log().rejected += 1;
+        io::ErrorKind::AddrNotAvailable.into()
+    }
+
+    /// Calls the backend on behalf of a phone, over a shared connection or over a dedicated one, which is returned.
+    async fn call_backend(
+        self: Rc<Self>,
+        host: Host,
+        connections: Rc<SharedConnections>,
+    ) -> io::Result<Option<(Lease, Lease, Stream)>> {
+        let Some(ports) = self.params.simulated_ports(self.variant) else {
+            request_tracing::begin_span(&host, SpanKind::Queueing, "waits for a shared connection");
+            let (SharedConnections(picker, connections), (done, completion)) = (&*connections, oneshot::channel());
+            connections[picker.next()].send((request_tracing::current_context(), done)).map_err(io::Error::other)?;
+            return completion.await.map(|()| None).map_err(io::Error::other);
+        };
+        if self.log().ports.used.get() == ports {
+            return Err(self.reject());
+        }
+        let descriptor = self.open_descriptor().ok_or_else(|| self.reject())?;
+        let port = self.log().ports.lease();
+        request_tracing::begin_span(&host, SpanKind::Distance, BACKEND_CALL_LABEL);
+        let mut backend = host.connect("backend", PORT).await?;
+        exchange(&mut backend).await?;
+        Ok(Some((descriptor, port, backend)))
+    }
+
+    /// Serves one phone: sets up its path to the backend, then responds to its keep-alives.
+    async fn serve(
+        self: Rc<Self>,
+        host: Host,
+        mut stream: Stream,
+        connections: Rc<SharedConnections>,
+    ) -> io::Result<()> {
+        let _descriptor = self.open_descriptor().ok_or_else(|| self.reject())?;
+        stream.read_u8().await?;
+        let call = self.clone().call_backend(host.clone(), connections);
+        let _dedicated =
+            request_tracing::handle_in_context(&host, &CallKey::Stream(stream.connection_id()), || call).await?;
+        let _session = self.log().sessions.lease();
+        loop {
+            stream.write_all(&[PING]).await?;
+            stream.read_u8().await?;
+            self.log().keep_alives_ns.push(host.now_ns());
+        }
+    }
+
+    async fn phones(self: Rc<Self>, host: Host) {
+        for number in 0..self.params.simulated_phones() {
+            host.spawn(self.clone().phone(host.clone(), number));
+        }
+        std::future::pending().await
+    }
+
+    /// Runs a phone, which retries until it is connected and then sends keep-alives.
+    async fn phone(self: Rc<Self>, host: Host, number: u32) {
+        sleep_until(&host, secs_to_ns(RESTART_S)).await;
+        loop {
+            // Reconnect after any error.
+            let _ = self.run_session(&host, number).await;
+            host.sleep(Duration::from_nanos(host.random_below(secs_to_ns(MAX_RETRY_DELAY_S)))).await;
+        }
+    }
+
+    async fn run_session(&self, host: &Host, number: u32) -> io::Result<()> {
+        let connecting = async {
+            let one_way_ns = host.fabric().one_way_latency(host.id(), host_id(host, "gateway")).as_nanos() as u64;
+            let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way_ns);
+            let connected = host.connect("gateway", PORT).await;
+            // A refusal also counts as a response.
+            connect_call.complete();
+            let mut stream = connected?;
+            let hello_call = CallGuard::begin(
+                host,
+                Some(CallKey::Stream(stream.connection_id())),
+                "request to the gateway",
+                one_way_ns,
+            );
+            let queues = |context: TraceContext| {
+                context.begin_span(
+                    host.now_ns() + one_way_ns,
+                    SpanKind::Queueing,
+                    "waits in the gateway's accept queue",
+                );
+            };
+            request_tracing::current_context().into_iter().for_each(queues);
+            let response = exchange(&mut stream).await;
+            hello_call.complete();
+            response.map(|()| stream)
+        };
+        let attempt = async { tokio::time::timeout(Duration::from_secs_f64(CONNECT_TIMEOUT_S), connecting).await? };
+        let mut stream = request_tracing::trace_request(host.clone(), attempt).await?;
+        self.log().connected_ns.insert(number, host.now_ns());
+        let interval_ns = secs_to_ns(self.params.keep_alive_s);
+        let mut next_ns = host.now_ns() + host.random_below(interval_ns);
+        loop {
+            sleep_until(host, next_ns).await;
+            next_ns += interval_ns;
+            exchange(&mut stream).await?;
+        }
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (p, log) = (&self.params, self.log());
+        let sockets = f64::from(log.sockets.peak.get());
+        let memory_kb = sockets * p.socket_kb + f64::from(log.sessions.peak.get()) * p.session_kb;
+        vec![
+            Measurement::new(CONNECTED, percent(log.connected_ns.len(), p.simulated_phones() as usize)),
+            Measurement::new(RECONNECT_TIME, seconds(log.connected_ns.values().max().copied()) - RESTART_S),
+            Measurement::new(ADDRESSES, f64::from(log.ports.peak.get().div_ceil(p.ports_per_address()))),
+            Measurement::new(DESCRIPTORS, p.extrapolate(sockets)),
+            Measurement::new(MEMORY, p.extrapolate(memory_kb) / 1e6),
+            Measurement::new(
+                KEEP_ALIVES,
+                p.extrapolate(count_in(&log.keep_alives_ns, p.keep_alive_window_s()) as f64 / p.keep_alive_s),
+            ),
+        ]
+    }
+
+    /// Builds tables of the reconnection progress, and of the measured and extrapolated totals.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let (p, log) = (&self.params, self.log());
+        let title = "simulated phones connected after the gateway's restart";
+        let mut progress = EvidenceTable::new(title, &["after, s", "phones"]);
+        for after_s in (1..=7).map(|step| f64::from(step) * (p.reconnect_s() / 5.0).ceil()) {
+            progress.push_cells(&[
+                &after_s,
+                &log.connected_ns.values().filter(|at_ns| **at_ns <= secs_to_ns(RESTART_S + after_s)).count(),
+            ]);
+        }
+        let title = format!("measured with one phone in {}, and extrapolated to all", p.one_in);
+        let mut scaled = EvidenceTable::new(title, &["", "measured", "extrapolated"]);
+        let mut row = |name: &str, run: u32| scaled.push_cells(&[&name, &run, &(u64::from(run) * u64::from(p.one_in))]);
+        row("phones", p.simulated_phones());
+        row("peak connected phones", log.sessions.peak.get());
+        row("peak open descriptors", log.sockets.peak.get());
+        row("rejected after accept", log.rejected);
+        vec![progress, scaled]
+    }
+}

@@ -1,0 +1,394 @@
+//! The `one-region` lesson: some users cannot connect, most of them in one region, but the region is only a confounder.
+//!
+//! The fault is in one provider's IPv6 route. The failure rate of any group of users is the fraction that has both that
+//! provider and IPv6: P(fails | group) = P(B and IPv6 | group). A group without failures rules out everything that it
+//! has in common with the failing users, but the group with the highest failure rate need not be where the fault is.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions, Tolerance};
+use super::components::{self, RequestLog};
+use super::dns::{self, DnsResponse, host_address, host_at_address};
+use super::evidence::{EvidenceTable, percentile};
+use super::http::{HttpConnection, HttpResponse, serve};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::replicated_systems::partition;
+use super::simulation::{host_id, paced_arrivals, with_timeout, workload_rng};
+use rand::RngExt;
+use schism::fault::model::Fault;
+use schism::host::Host;
+use schism::run::RunError;
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+const V6_FIRST: &str = "ipv6-first";
+const PUBLIC: &str = "public-resolver";
+const OTHER_REGION: &str = "other-region";
+const LATE_FALLBACK: &str = "late-fallback";
+const EYEBALLS: &str = "happy-eyeballs";
+const NO_V6: &str = "no-ipv6";
+
+const ALL: &str = "failure rate, all users";
+const NORTH: &str = "failure rate, north";
+const EAST: &str = "failure rate, east";
+const BY_B: &str = "failure rate, provider B";
+const BY_V6: &str = "failure rate, users with IPv6";
+const BY_PUBLIC: &str = "failure rate, public resolver";
+const CONNECTED: &str = "connected in time, B with IPv6";
+const CONNECT_TIME: &str = "time to connect, B with IPv6";
+
+const REGIONS: [&str; 3] = ["north", "east", "west"];
+const PROVIDERS: [&str; 2] = ["provider-a", "provider-b"];
+/// The address families, as they appear in host names.
+const V4: &str = "ipv4";
+const V6: &str = "ipv6";
+
+/// The time at which the route fails, in seconds.
+const ROUTE_FAILS_AT_S: f64 = 4.0;
+/// The start of the measurement window, in seconds.
+const WINDOW_START_S: f64 = 5.0;
+/// The length of the measurement window, in seconds.
+const WINDOW_S: f64 = 10.0;
+
+/// The lesson's parameters, documented with their symbols in `lessons/one-region.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OneRegion {
+    users_per_s: f64,
+    north_b_share: f64,
+    elsewhere_b_share: f64,
+    b_ipv6_share: f64,
+    a_ipv6_share: f64,
+    public_share: f64,
+    timeout_s: f64,
+    ipv6_timeout_s: f64,
+    fallback_s: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+/// The attributes of a user, which are encoded in the kind of each request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct User {
+    region: usize,
+    provider: usize,
+    has_v6: bool,
+    is_public: bool,
+}
+
+impl User {
+    fn kind(self) -> u32 {
+        let User { region, provider, has_v6, is_public } = self;
+        (region * 8 + provider * 4 + usize::from(has_v6) * 2 + usize::from(is_public)) as u32
+    }
+
+    fn from_kind(kind: u32) -> User {
+        let bit = |index: u32| kind >> index & 1 == 1;
+        let region = (kind >> 3) as usize % REGIONS.len();
+        User { region, provider: usize::from(bit(2)), has_v6: bit(1), is_public: bit(0) }
+    }
+
+    fn is_affected(self) -> bool {
+        self.provider == 1 && self.has_v6
+    }
+}
+
+impl OneRegion {
+    fn b_share(&self, region: usize) -> f64 {
+        if region == 0 { self.north_b_share } else { self.elsewhere_b_share }
+    }
+
+    /// Returns provider B's share of all users. The regions are equal in size.
+    fn overall_b_share(&self) -> f64 {
+        (0..REGIONS.len()).map(|region| self.b_share(region)).sum::<f64>() / REGIONS.len() as f64
+    }
+
+    /// Returns the time needed to connect.
+    fn connect_ms(&self) -> f64 {
+        2.0 * self.latency_ms as f64
+    }
+
+    /// Returns the number of users in the measurement window.
+    fn measured_users(&self) -> f64 {
+        self.users_per_s * WINDOW_S
+    }
+
+    fn ends_at_s(&self) -> f64 {
+        WINDOW_START_S + WINDOW_S + self.timeout_s + 1.0
+    }
+
+    /// Returns each group's claim, failure rate without a fix, size and formula.
+    fn groups(&self) -> Vec<(&'static str, f64, f64, &'static str)> {
+        let (all, b, b_v6) = (self.measured_users(), self.overall_b_share(), self.b_ipv6_share);
+        let v6 = b * b_v6 + (1.0 - b) * self.a_ipv6_share;
+        let region = all / REGIONS.len() as f64;
+        vec![
+            (ALL, b * b_v6, all, "P(B) P(IPv6 | B)"),
+            (NORTH, self.b_share(0) * b_v6, region, "P(B | north) P(IPv6 | B)"),
+            (EAST, self.b_share(1) * b_v6, region, "P(B | east) P(IPv6 | B)"),
+            (BY_B, b_v6, all * b, "P(IPv6 | B)"),
+            (BY_V6, b * b_v6 / v6, all * v6, "P(B | IPv6) = P(B) P(IPv6 | B) / P(IPv6)"),
+            (BY_PUBLIC, b * b_v6, all * self.public_share, "as for all users: the resolver makes no difference"),
+        ]
+    }
+}
+
+/// Each request records how far it got.
+type Sim = components::LessonSim<OneRegion, (), Progress>;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Progress {
+    is_resolved: bool,
+    /// The time taken to connect, excluding the DNS lookup.
+    connected_ns: Option<u64>,
+}
+
+impl LessonModel for OneRegion {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let connect_s = self.connect_ms() / 1000.0;
+        vec![
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+            ("timeout_s", 10.0 * connect_s..=15.0),
+            ("ipv6_timeout_s", 2.0 * connect_s..=self.timeout_s - 5.0 * connect_s),
+            ("fallback_s", 2.0 * connect_s..=self.timeout_s - 5.0 * connect_s),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![
+            ("lost_at_s", ROUTE_FAILS_AT_S),
+            ("measured_from_s", WINDOW_START_S),
+            ("measured_until_s", WINDOW_START_S + WINDOW_S),
+        ]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let groups = self.groups();
+        for (claim, rate, group_size, rationale) in &groups {
+            claims.add(claim, V6_FIRST, (100.0 * rate, "%"), Tolerance::for_proportion(*rate, *group_size), *rationale);
+        }
+        let (_, rate, group_size, _) = groups[0];
+        let rationale = "neither the resolver nor the servers are on the failed route";
+        for variant in [PUBLIC, OTHER_REGION] {
+            claims.add(ALL, variant, (100.0 * rate, "%"), Tolerance::for_proportion(rate, group_size), rationale);
+        }
+        for variant in [V6_FIRST, PUBLIC, OTHER_REGION] {
+            claims.add(
+                CONNECTED,
+                variant,
+                (0.0, "%"),
+                Absolute(1.0),
+                "IPv6 gets no response, and there is no fallback",
+            );
+        }
+        let connect_ms = self.connect_ms();
+        for (variant, takes_ms, rationale) in [
+            (
+                LATE_FALLBACK,
+                1000.0 * self.ipv6_timeout_s + connect_ms,
+                "the full IPv6 timeout, then a round trip over IPv4",
+            ),
+            (EYEBALLS, 1000.0 * self.fallback_s + connect_ms, "IPv6's head start, then a round trip over IPv4"),
+            (NO_V6, connect_ms, "a round trip over IPv4"),
+        ] {
+            claims.add(ALL, variant, (0.0, "%"), Absolute(1.0), "IPv4 works");
+            claims.add(CONNECTED, variant, (100.0, "%"), Absolute(1.0), "IPv4 works");
+            claims.add(CONNECT_TIME, variant, (takes_ms, "ms"), Relative(0.15), rationale);
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let mut load = paced_arrivals(&mut stream, self.users_per_s, WINDOW_START_S + WINDOW_S, 0);
+        for arrival in &mut load {
+            // Sample a `u32`, because a `usize` range gives different values on 32-bit targets.
+            let region = stream.random_range(0..REGIONS.len() as u32) as usize;
+            let is_b = stream.random_bool(self.b_share(region));
+            let has_v6 = stream.random_bool(if is_b { self.b_ipv6_share } else { self.a_ipv6_share });
+            let is_public = stream.random_bool(self.public_share);
+            arrival.kind = User { region, provider: usize::from(is_b), has_v6, is_public }.kind();
+        }
+        load
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let names = REGIONS.map(|region| server(region, V6));
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        vec![partition([&[PROVIDERS[1]], &names], ROUTE_FAILS_AT_S, self.ends_at_s() - ROUTE_FAILS_AT_S)]
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let mut sim = Sim::deploy(self, setup, self.tick_ms, self.ends_at_s(), self.latency_ms);
+        for name in REGIONS.iter().flat_map(|region| [server(region, V4), server(region, V6)]) {
+            sim = sim.host(&name, |_, host| serve(host, async |_, _| HttpResponse::ok()));
+        }
+        for name in PROVIDERS.map(provider_resolver).into_iter().chain([PUBLIC.to_string()]) {
+            sim = sim.host(&name, |_, host| dns::serve(host, resolve));
+        }
+        sim.hosts(PROVIDERS.len(), |index| PROVIDERS[index].into(), Sim::users).run(Sim::measure, Sim::evidence)
+    }
+}
+
+/// Returns the host name of a region's server in an address family.
+fn server(region: &str, family: &str) -> String {
+    format!("{region}-{family}")
+}
+
+fn provider_resolver(provider: &str) -> String {
+    format!("resolver-of-{provider}")
+}
+
+/// Resolves any name of the service, such as `ipv6.north.shop.example.`.
+async fn resolve(host: &Host, name: String) -> DnsResponse {
+    let mut labels = name.split('.');
+    let found =
+        labels.next().zip(labels.next()).and_then(|(family, region)| host.fabric().host(&server(region, family)));
+    found.map_or(DnsResponse::Failure, |server| DnsResponse::Address(host_address(server), 60))
+}
+
+impl Sim {
+    /// Runs the users of one provider.
+    async fn users(self: Rc<Self>, host: Host, provider: usize) {
+        self.offer_kinds(host, |kind| User::from_kind(kind).provider == provider, Sim::request).await;
+    }
+
+    async fn request(&self, host: &Host, number: usize) -> bool {
+        with_timeout(self.params.timeout_s, self.fetch(host, number)).await.flatten().is_some()
+    }
+
+    async fn fetch(&self, host: &Host, number: usize) -> Option<HttpResponse> {
+        let user = User::from_kind(self.load[number].kind);
+        let region = if self.variant == OTHER_REGION && user.region == 0 { REGIONS[1] } else { REGIONS[user.region] };
+        let v4 = self.look_up(host, user, V4, region).await?;
+        let v6 = match user.has_v6 && self.variant != NO_V6 {
+            true => Some(self.look_up(host, user, V6, region).await?),
+            false => None,
+        };
+        self.detail(number).is_resolved = true;
+        let from_ns = host.now_ns();
+        let mut connection = self.connect(host, &v4, v6.as_deref()).await.ok()?;
+        self.detail(number).connected_ns = Some(host.now_ns() - from_ns);
+        connection.get("/").await.ok()
+    }
+
+    /// Resolves a region's service name to a host name.
+    async fn look_up(&self, host: &Host, user: User, family: &str, region: &str) -> Option<String> {
+        let resolver = match user.is_public || self.variant == PUBLIC {
+            true => PUBLIC.to_string(),
+            false => provider_resolver(PROVIDERS[user.provider]),
+        };
+        let name = format!("{family}.{region}.shop.example.");
+        let limit = Duration::from_secs_f64(self.params.timeout_s);
+        match dns::query(host, host_id(host, &resolver), &name, limit).await? {
+            DnsResponse::Address(address, _) => Some(host.fabric().name(host_at_address(address)).to_string()),
+            DnsResponse::Delegation(..) | DnsResponse::Failure => None,
+        }
+    }
+
+    async fn connect(&self, host: &Host, v4: &str, v6: Option<&str>) -> io::Result<HttpConnection> {
+        let Some(v6) = v6 else { return HttpConnection::open(host, v4).await };
+        let mut over_v6 = std::pin::pin!(HttpConnection::open(host, v6));
+        let first_s = match self.variant {
+            LATE_FALLBACK => self.params.ipv6_timeout_s,
+            EYEBALLS => self.params.fallback_s,
+            _ => return over_v6.await,
+        };
+        match tokio::time::timeout(Duration::from_secs_f64(first_s), &mut over_v6).await {
+            Ok(Ok(connection)) => Ok(connection),
+            Err(_) if self.variant == EYEBALLS => {
+                let mut over_v4 = std::pin::pin!(HttpConnection::open(host, v4));
+                // Use the first connection that succeeds (RFC 8305).
+                tokio::select! {
+                    biased;
+                    Ok(connection) = &mut over_v6 => Ok(connection),
+                    connection = &mut over_v4 => connection,
+                }
+            }
+            _ => HttpConnection::open(host, v4).await,
+        }
+    }
+
+    /// Returns a group's requests in the measurement window.
+    fn measured_requests(&self, is_member: fn(User) -> bool) -> RequestLog<Progress> {
+        self.requests()
+            .offered((WINDOW_START_S, WINDOW_START_S + WINDOW_S))
+            .filter(|request| is_member(User::from_kind(request.kind)))
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let failing = |group: fn(User) -> bool| self.measured_requests(group).percent(|request| !request.ok);
+        let affected = self.measured_requests(User::is_affected);
+        let median_ns = percentile(affected.iter().filter_map(|request| request.detail.connected_ns), 0.5);
+        vec![
+            Measurement::new(ALL, failing(|_| true)),
+            Measurement::new(NORTH, failing(|user| user.region == 0)),
+            Measurement::new(EAST, failing(|user| user.region == 1)),
+            Measurement::new(BY_B, failing(|user| user.provider == 1)),
+            Measurement::new(BY_V6, failing(|user| user.has_v6)),
+            Measurement::new(BY_PUBLIC, failing(|user| user.is_public)),
+            Measurement::new(CONNECTED, 100.0 - failing(User::is_affected)),
+            Measurement::new(CONNECT_TIME, median_ns.map_or(f64::NAN, |ns| ns as f64 / 1e6)),
+        ]
+    }
+
+    /// Builds one table of outcomes for each user attribute.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let table = |(by, groups): (&str, &[Group])| {
+            let header = [by, "users", "name resolved", "connected", "timed out", "failure rate"];
+            let mut table = EvidenceTable::new(format!("users over ten seconds, by {by}"), &header);
+            for (name, is_member) in groups {
+                let users = self.measured_requests(*is_member);
+                let resolved = users.filter(|request| request.detail.is_resolved).count();
+                let share = format!("{:.0} %", users.percent(|request| !request.ok));
+                table.push_cells(&[
+                    name,
+                    &users.count(),
+                    &resolved,
+                    &users.served().count(),
+                    &users.unserved().count(),
+                    &share,
+                ]);
+            }
+            table
+        };
+        GROUPS.map(table).into()
+    }
+}
+
+/// A group of users: its name and its membership predicate.
+type Group = (&'static str, fn(User) -> bool);
+
+/// The user attributes, each with its groups.
+const GROUPS: [(&str, &[Group]); 4] = [
+    (
+        "region",
+        &[
+            (REGIONS[0], |user| user.region == 0),
+            (REGIONS[1], |user| user.region == 1),
+            (REGIONS[2], |user| user.region == 2),
+        ],
+    ),
+    ("provider", &[("A", |user| user.provider == 0), ("B", |user| user.provider == 1)]),
+    ("address", &[("IPv4 only", |user| !user.has_v6), ("IPv4 and IPv6", |user| user.has_v6)]),
+    (
+        "resolver",
+        &[
+            ("A's", |user| user.provider == 0 && !user.is_public),
+            ("B's", |user| user.provider == 1 && !user.is_public),
+            ("public", |user| user.is_public),
+        ],
+    ),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_round_trips_through_request_kind() {
+        for kind in 0..24 {
+            assert_eq!(User::from_kind(kind).kind(), kind);
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! The `pool-exhaustion` lesson: some database calls become slow, exhaust the connection pool, and make unrelated calls
+//! fail.
+//!
+//! A pool of N connections serves two kinds of calls. By Little's law, a kind that arrives lambda times per second and
+//! holds a connection for W seconds keeps lambda W connections busy. When one kind slows down, the sum exceeds N. The
+//! pool then hands out N / (mean hold time) connections per second in FIFO order, to slow and fast calls alike.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components;
+use super::evidence::{EvidenceTable, percentile, seconds};
+use super::http::{HttpConnection, HttpResponse, serve};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::request_tracing;
+use super::simulation::{paced_arrivals, secs_to_ns, with_timeout, workload_rng};
+use deadpool::Runtime;
+use deadpool::managed::{self, Metrics, Object, Pool, RecycleError, RecycleResult};
+use schism::host::Host;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+const ONE_POOL: &str = "one-pool";
+const BIGGER: &str = "bigger-pool";
+const TIMEOUT: &str = "timeout";
+const BULKHEAD: &str = "bulkhead";
+
+const EMPTY_AFTER: &str = "pool exhausted after";
+const FAST: &str = "fast calls served in time";
+const SLOW: &str = "slow calls served in time";
+const WAIT: &str = "pool wait of fast calls";
+const HOLD_TIME: &str = "hold time of slow calls";
+
+/// The kinds of calls in the load.
+const FAST_KIND: u32 = 0;
+const SLOW_KIND: u32 = 1;
+
+/// The lesson's parameters, documented with their symbols in `lessons/pool-exhaustion.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PoolExhaustion {
+    calls_per_s: f64,
+    connections: u32,
+    bigger_connections: u32,
+    slow_concurrency: u32,
+    work_s: f64,
+    slow_work_s: f64,
+    slow_at_s: f64,
+    wait_timeout_s: f64,
+    timeout_s: f64,
+    duration_s: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl PoolExhaustion {
+    /// Returns the arrival rate of each kind of call, per second.
+    fn rate_per_kind(&self) -> f64 {
+        self.calls_per_s / 2.0
+    }
+
+    fn round_trip_s(&self) -> f64 {
+        2.0 * self.latency_ms as f64 / 1000.0
+    }
+
+    /// Returns the time for which a call with this much work holds its connection.
+    fn hold_s(&self, work_s: f64) -> f64 {
+        work_s + self.round_trip_s()
+    }
+
+    /// Returns the throughput per kind of call, and the hold time of a slow call, for a shared pool of the given size.
+    fn shared_pool_throughput(&self, connections: u32) -> (f64, f64) {
+        let (fast_s, slow_s) = (self.hold_s(self.work_s), self.hold_s(self.slow_work_s));
+        let max_slow_rate = f64::from(self.slow_concurrency) / self.slow_work_s;
+        let each = (f64::from(connections) / (fast_s + slow_s)).min(self.rate_per_kind());
+        if each <= max_slow_rate {
+            (each, slow_s)
+        } else {
+            (max_slow_rate, f64::from(connections) / max_slow_rate - fast_s)
+        }
+    }
+
+    /// Returns the measurement window, in which the pool is in its steady state and every call completes before the run
+    /// ends.
+    fn measured_period_s(&self) -> (f64, f64) {
+        (self.slow_at_s + 6.0 + self.wait_timeout_s, self.duration_s - 4.0 - self.wait_timeout_s)
+    }
+}
+
+/// At each tick, the log records the time, the connections in use and the waiting callers of the pool that slow calls
+/// use. Each call records when it acquired a connection.
+type Sim = components::LessonSim<PoolExhaustion, Vec<(u64, usize, usize)>, Option<u64>>;
+
+impl LessonModel for PoolExhaustion {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        vec![
+            // Before the slowdown, the pool and each half of it must suffice.
+            ("calls_per_s", 10.0..=(0.9 * f64::from(self.connections) / self.hold_s(self.work_s)).min(2000.0)),
+            // A call of the bigger pool must end before the run does.
+            ("slow_concurrency", (self.slow_work_s * f64::from(self.bigger_connections) / 4.0)..=10_000.0),
+            ("duration_s", self.slow_at_s + 12.0 + 2.0 * self.wait_timeout_s..=300.0),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        let (from_s, until_s) = self.measured_period_s();
+        vec![("from_s", from_s), ("until_s", until_s)]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let relative = Relative(0.15);
+        let each = self.rate_per_kind();
+        let (fast_s, slow_s) = (self.hold_s(self.work_s), self.hold_s(self.slow_work_s));
+        for (variant, connections) in [(ONE_POOL, self.connections), (BIGGER, self.bigger_connections)] {
+            let (served, held_s) = self.shared_pool_throughput(connections);
+            let percent_served = (100.0 * served / each, "%");
+            let rationale = "calls of a kind served / offered; served = min(N / (W + W'), K / W')";
+            let tolerance = if served < each { relative } else { Absolute(2.0) };
+            claims.add(FAST, variant, percent_served, tolerance, rationale);
+            claims.add(SLOW, variant, percent_served, tolerance, rationale);
+            claims.add(HOLD_TIME, variant, (held_s, "s"), relative, "W' while K suffices, else N / (K / W') - W");
+        }
+        if self.shared_pool_throughput(self.connections).0 < each {
+            let empty_s = (f64::from(self.connections) - each * fast_s) / each;
+            claims.add(EMPTY_AFTER, ONE_POOL, (empty_s, "s"), relative, "(N - lambda W) / lambda, lambda of one kind");
+            claims.add(
+                WAIT,
+                ONE_POOL,
+                (self.wait_timeout_s, "s"),
+                relative,
+                "FIFO: the wait grows to the pool's wait timeout",
+            );
+        }
+        let with_timeout = each * (fast_s + self.timeout_s + self.round_trip_s());
+        if self.timeout_s < self.slow_work_s && with_timeout < f64::from(self.connections) {
+            let rationale = "lambda (W + T) < N: the pool is never exhausted";
+            claims.add(FAST, TIMEOUT, (100.0, "%"), Absolute(2.0), rationale);
+            claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "all of them time out");
+        } else if self.timeout_s >= self.slow_work_s {
+            let served = 100.0 * self.shared_pool_throughput(self.connections).0 / each;
+            claims.add(FAST, TIMEOUT, (served, "%"), relative, "the timeout is longer than the slow calls");
+        }
+        let half = f64::from(self.connections / 2);
+        for (claim, hold_s) in [(FAST, fast_s), (SLOW, slow_s)] {
+            let served = (half / hold_s).min(each);
+            let tolerance = if served < each { relative } else { Absolute(2.0) };
+            let rationale = "each half separately: (N / 2) / hold / lambda";
+            claims.add(claim, BULKHEAD, (100.0 * served / each, "%"), tolerance, rationale);
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let kinds =
+            [FAST_KIND, SLOW_KIND].map(|kind| paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, kind));
+        let mut load = kinds.concat();
+        load.sort_by_key(|arrival| (arrival.at_us, arrival.kind));
+        load
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.duration_s, self.latency_ms)
+            .host("database", Sim::database)
+            .host("service", Sim::service)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+/// A deadpool manager for database connections.
+#[derive(Debug)]
+struct ConnectionManager(Host);
+
+impl managed::Manager for ConnectionManager {
+    type Type = HttpConnection;
+    type Error = io::Error;
+
+    async fn create(&self) -> io::Result<HttpConnection> {
+        HttpConnection::open(&self.0, "database").await
+    }
+
+    async fn recycle(&self, connection: &mut HttpConnection, _: &Metrics) -> RecycleResult<io::Error> {
+        if connection.is_open() { Ok(()) } else { Err(RecycleError::message("the connection was closed")) }
+    }
+}
+
+impl Sim {
+    /// Runs the database, which executes any number of fast calls and `slow_concurrency` slow calls concurrently.
+    async fn database(self: Rc<Self>, host: Host) {
+        let slots = Semaphore::new(self.params.slow_concurrency as usize);
+        serve(host, async move |host, path| {
+            let is_slow = path == "/slow" && host.now_ns() >= secs_to_ns(self.params.slow_at_s);
+            if is_slow {
+                request_tracing::begin_span(host, SpanKind::Queueing, "waits behind other slow calls in the database");
+            }
+            // The semaphore is never closed.
+            let _slot = if is_slow { slots.acquire().await.ok() } else { None };
+            request_tracing::begin_span(host, SpanKind::Processing, "database processing");
+            host.sleep(Duration::from_secs_f64(if is_slow { self.params.slow_work_s } else { self.params.work_s }))
+                .await;
+            HttpResponse::ok()
+        })
+        .await;
+    }
+
+    /// Runs the service that owns the pool.
+    async fn service(self: Rc<Self>, host: Host) {
+        let pool = |connections: u32| {
+            let builder =
+                Pool::builder(ConnectionManager(host.clone())).max_size(connections as usize).runtime(Runtime::Tokio1);
+            let wait_timeout = Duration::from_secs_f64(self.params.wait_timeout_s);
+            builder.wait_timeout(Some(wait_timeout)).build().expect("the pool has a runtime")
+        };
+        // One pool per kind of call. Clones of a pool share its connections.
+        let pools: Vec<Pool<ConnectionManager>> = match self.variant {
+            BULKHEAD => vec![pool(self.params.connections / 2), pool(self.params.connections / 2)],
+            BIGGER => vec![pool(self.params.bigger_connections); 2],
+            _ => vec![pool(self.params.connections); 2],
+        };
+        host.spawn(self.clone().sample_pool(host.clone(), pools[SLOW_KIND as usize].clone()));
+        self.offer(host, async move |sim, host, number| sim.call(host, &pools, number).await).await;
+    }
+
+    /// Samples the pool's status at every tick.
+    async fn sample_pool(self: Rc<Self>, host: Host, pool: Pool<ConnectionManager>) {
+        loop {
+            let status = pool.status();
+            self.log().push((host.now_ns(), status.size - status.available, status.waiting));
+            host.sleep(Duration::from_millis(self.params.tick_ms)).await;
+        }
+    }
+
+    async fn call(&self, host: &Host, pools: &[Pool<ConnectionManager>], number: usize) -> bool {
+        let kind = self.load[number].kind;
+        request_tracing::begin_span(host, SpanKind::Queueing, "waits for a pooled connection");
+        let Ok(mut connection) = pools[kind as usize].get().await else { return false };
+        request_tracing::begin_span(host, SpanKind::Idle, "connection acquired");
+        *self.detail(number) = Some(host.now_ns());
+        let timeout_s = if self.variant == TIMEOUT { self.params.timeout_s } else { f64::from(u16::MAX) };
+        let path = if kind == SLOW_KIND { "/slow" } else { "/fast" };
+        let ok = matches!(with_timeout(timeout_s, connection.get(path)).await, Some(Ok(_)));
+        if !ok {
+            // A late response may still arrive, so the connection cannot be reused.
+            drop(Object::take(connection));
+        }
+        ok
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (log, measured) = (self.log(), self.requests().offered(self.params.measured_period_s()));
+        let [fast, slow] = [FAST_KIND, SLOW_KIND].map(|kind| measured.filter(|call| call.kind == kind));
+        let waits = fast.iter().filter_map(|call| Some(call.detail? - call.at_ns));
+        let holds = slow.iter().filter(|call| call.ok).filter_map(|call| Some(call.ended_ns? - call.detail?));
+        let slow_at_ns = secs_to_ns(self.params.slow_at_s);
+        let empty =
+            log.iter().find(|(at_ns, in_use, _)| *at_ns >= slow_at_ns && *in_use >= self.params.connections as usize);
+        vec![
+            Measurement::new(FAST, fast.percent_served()),
+            Measurement::new(SLOW, slow.percent_served()),
+            Measurement::new(WAIT, seconds(percentile(waits, 0.5))),
+            Measurement::new(HOLD_TIME, seconds(percentile(holds, 0.5))),
+            Measurement::new(EMPTY_AFTER, seconds(empty.map(|(at_ns, ..)| at_ns - slow_at_ns))),
+        ]
+    }
+
+    /// Builds a table in half-second steps, until three seconds after the slowdown.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let (log, calls) = (self.log(), self.requests());
+        let header = ["second", "offered", "served in time", "unserved", "median ms", "in use", "waiting"];
+        let mut table = EvidenceTable::new("service metrics (all calls) and pool status", &header);
+        for half in ((self.params.slow_at_s - 1.0) * 2.0) as u32..((self.params.slow_at_s + 3.0) * 2.0) as u32 {
+            let (from_s, until_s) = (f64::from(half) / 2.0, f64::from(half + 1) / 2.0);
+            let (offered, ended) = (calls.offered((from_s, until_s)).count(), calls.ended((from_s, until_s)));
+            let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
+            let (_, in_use, waiting) =
+                log.iter().rfind(|(at_ns, ..)| *at_ns < secs_to_ns(until_s)).copied().unwrap_or_default();
+            table.push_cells(&[&format!("{from_s:.1}"), &offered, &served, &unserved, &median, &in_use, &waiting]);
+        }
+        vec![table]
+    }
+}

@@ -1,0 +1,263 @@
+//! A lesson's questions, their possible answers, and the grading of one answer.
+
+use super::claim::{CheckedClaim, Prediction};
+use super::model::ValidationError;
+use schism::rng;
+use serde::{Deserialize, Serialize};
+
+/// The domain separator for the hashes that shuffle choices.
+const SHUFFLE_DOMAIN: u64 = u64::from_le_bytes(*b"choices ");
+
+/// A question of a lesson: either multiple choice (`choices`) or numeric (the measurement of `claim` for `variant`).
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Question {
+    /// The text of the question.
+    pub prompt: String,
+    /// The claim whose measurement answers a numeric question.
+    #[serde(default)]
+    pub claim: Option<String>,
+    /// The variant that a numeric question is about.
+    #[serde(default)]
+    pub variant: Option<String>,
+    /// The allowed error of an answer, in the claim's unit.
+    #[serde(default)]
+    pub tolerance: Option<f64>,
+    /// The worked solution of a numeric question, which is shown after the answer.
+    #[serde(default)]
+    pub explanation: Option<String>,
+    /// Sample answers, which a test grades against actual runs.
+    #[serde(default)]
+    pub answers: Option<SampleAnswers>,
+    /// The claim's unit, which is set after parsing.
+    #[serde(skip)]
+    unit: &'static str,
+    /// Whether this is a built-in question in a file with modified parameters.
+    #[serde(skip)]
+    pub(super) is_builtin: bool,
+    /// The criteria that the correct choice, and no other, must meet when it is simulated.
+    #[serde(default)]
+    pub criteria: Vec<SuccessCriterion>,
+    /// The choices, of which exactly one is correct.
+    #[serde(default)]
+    pub choices: Vec<AnswerChoice>,
+}
+
+/// Sample answers to a numeric question.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SampleAnswers {
+    /// Answers that a student can derive from the lesson's text, exactly or with an acceptable approximation.
+    pub correct: Vec<f64>,
+    /// Answers that result from the mistakes that the lesson addresses.
+    pub wrong: Vec<f64>,
+}
+
+/// One choice of a multiple-choice question.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AnswerChoice {
+    /// The text of the choice.
+    pub text: String,
+    /// The reason that the choice is correct or wrong, which is shown after the answer.
+    pub explanation: String,
+    /// Whether this is the correct choice.
+    #[serde(default)]
+    pub correct: bool,
+    /// The simulation that tests this choice, if the question has criteria.
+    #[serde(default)]
+    pub simulation: Option<ChoiceSimulation>,
+    /// The reason that this choice cannot be simulated, if the question has criteria and the choice has no simulation.
+    #[serde(default)]
+    pub not_simulated: Option<String>,
+}
+
+/// The variant and parameters that simulate a choice.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChoiceSimulation {
+    /// The variant to run.
+    pub variant: String,
+    /// Overrides of the lesson's parameters.
+    #[serde(default)]
+    pub parameters: toml::Table,
+}
+
+/// A bound on a measurement that the correct choice must meet.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SuccessCriterion {
+    /// Overrides of the lesson's parameters that apply to every choice.
+    #[serde(default)]
+    pub parameters: toml::Table,
+    /// The name of the measurement.
+    pub claim: String,
+    /// The minimum passing value, in the claim's unit.
+    #[serde(default)]
+    pub at_least: Option<f64>,
+    /// The maximum passing value, in the claim's unit.
+    #[serde(default)]
+    pub at_most: Option<f64>,
+}
+
+/// The result of grading one answer.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct GradedAnswer {
+    /// The student's answer.
+    pub answer: String,
+    /// Whether the answer is correct.
+    pub right: bool,
+    /// The correct answer: a letter (possibly several, for a modified lesson) or the measured value.
+    pub solution: String,
+    /// The explanation that is shown to the student.
+    pub because: String,
+    /// The text of the selected choice, whose letter depends on the seed.
+    #[serde(skip)]
+    pub chosen: Option<String>,
+}
+
+/// Shuffles a question's choices deterministically for `seed`, so that every letter is equally likely to be correct.
+/// Authors can then order the choices in a file for readability.
+pub(super) fn shuffle<T>(choices: &mut Vec<T>, seed: u64, question: usize) {
+    let sort_key = |number: usize| rng::hash(seed, &[SHUFFLE_DOMAIN, question as u64, number as u64]);
+    let mut keyed: Vec<(u64, T)> =
+        choices.drain(..).enumerate().map(|(number, choice)| (sort_key(number), choice)).collect();
+    keyed.sort_by_key(|(sort_key, _)| *sort_key);
+    choices.extend(keyed.into_iter().map(|(_, choice)| choice));
+}
+
+impl SuccessCriterion {
+    /// Returns whether a measurement meets the criterion. NaN never does.
+    pub(super) fn is_met(&self, measured: f64) -> bool {
+        measured >= self.at_least.unwrap_or(f64::NEG_INFINITY) && measured <= self.at_most.unwrap_or(f64::INFINITY)
+    }
+}
+
+impl Question {
+    /// Returns the claim, variant and tolerance of a numeric question.
+    pub fn as_numeric(&self) -> Option<(&str, &str, f64)> {
+        Some((self.claim.as_deref()?, self.variant.as_deref()?, self.tolerance?))
+    }
+
+    /// Returns the unit of a numeric question, or an empty string for a multiple-choice question.
+    pub fn unit(&self) -> &'static str {
+        self.unit
+    }
+
+    /// Copies the unit from the prediction that the question refers to.
+    pub(super) fn resolve_unit(&mut self, predictions: &[Prediction]) {
+        let Some((claim, variant, _)) = self.as_numeric() else { return };
+        let prediction =
+            predictions.iter().find(|prediction| prediction.claim == claim && prediction.variant == variant);
+        self.unit = prediction.map_or("", |prediction| prediction.unit);
+    }
+
+    /// Parses and normalizes one answer.
+    ///
+    /// # Errors
+    /// Returns an error if the text is not the letter of a choice or, for a numeric question, not a number in range.
+    /// Every quantity must be at least 0, and a percentage at most 100.
+    pub fn parse_answer(&self, text: &str) -> Result<String, ValidationError> {
+        let text = text.trim().to_lowercase();
+        if self.choices.is_empty() {
+            let bare = text.strip_suffix(self.unit).unwrap_or(&text).trim();
+            let (min, max) = (0.0, if self.unit == "%" { 100.0 } else { f64::MAX });
+            let help = match self.unit {
+                "%" => "allowed: 0 to 100, such as 12.5".to_string(),
+                "" => "allowed: 0 or more, such as 12.5".to_string(),
+                unit => format!("allowed: 0 or more {unit}, such as 12.5"),
+            };
+            return match bare.parse::<f64>().ok().filter(|number| number.is_finite()) {
+                None => Err(ValidationError::new(format!("`{text}` is not a number"), help)),
+                Some(number) if !(min..=max).contains(&number) => {
+                    Err(ValidationError::new(format!("`{text}` is out of range"), help))
+                }
+                Some(number) => Ok(number.to_string()),
+            };
+        }
+        parse_choice(&text, self.choices.len()).map(|_| text)
+    }
+
+    pub(super) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
+        let answer = answer.to_string();
+        let Some((name, variant, tolerance)) = self.as_numeric() else {
+            let right = self.choices.iter().zip('a'..).filter(|(choice, _)| choice.correct);
+            let solution = right.map(|(_, letter)| letter.to_string()).collect::<Vec<_>>().join(" or ");
+            let chosen = self.choices.iter().zip('a'..).find(|(_, letter)| answer == letter.to_string());
+            let chosen = chosen.map(|(choice, _)| choice);
+            let because = chosen.map_or(String::new(), |choice| choice.explanation.clone());
+            let right = chosen.is_some_and(|choice| choice.correct);
+            return GradedAnswer { right, solution, answer, because, chosen: chosen.map(|choice| choice.text.clone()) };
+        };
+        let claim = claims.iter().find(|claim| claim.variant == variant && claim.name == name);
+        let measured = claim.and_then(|claim| claim.measured);
+        let number = answer.parse::<f64>().ok();
+        let right = measured.zip(number).is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
+        let unit = claim.map_or("", |claim| claim.unit.as_str());
+        let solution =
+            measured.map_or("not measured".into(), |measured| format!("{measured:.1} {unit}").trim_end().to_string());
+        let because = self.explanation.clone().unwrap_or_default();
+        GradedAnswer { answer, right, solution, because, chosen: None }
+    }
+}
+
+/// Parses the letter of one of `choices` choices and returns its zero-based index.
+///
+/// # Errors
+/// Returns an error if the text is not one of those letters.
+pub(crate) fn parse_choice(text: &str, choices: usize) -> Result<usize, ValidationError> {
+    let text = text.trim().to_lowercase();
+    let letters: Vec<String> = (0..choices).map(|index| choice_letter(index).to_string()).collect();
+    let invalid =
+        || ValidationError::new(format!("`{text}` is not a choice"), format!("allowed: {}", letters.join(", ")));
+    letters.iter().position(|letter| *letter == text).ok_or_else(invalid)
+}
+
+/// Returns the letter of the first choice that matches `predicate`.
+///
+/// # Panics
+/// Panics if no choice matches.
+pub fn find_choice_letter<T>(choices: &[T], predicate: impl Fn(&T) -> bool) -> String {
+    choice_letter(choices.iter().position(predicate).expect("a choice matches the predicate")).to_string()
+}
+
+/// Returns the letter of the choice with the given zero-based index.
+///
+/// # Panics
+/// Panics if `index` is 26 or more.
+pub fn choice_letter(index: usize) -> char {
+    ('a'..='z').nth(index).expect("a question has at most 26 choices")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shuffle_is_deterministic_and_uniform() {
+        let shuffled = |seed, question| {
+            let mut choices = vec![0, 1, 2, 3];
+            shuffle(&mut choices, seed, question);
+            choices
+        };
+        assert_eq!(shuffled(7, 1), shuffled(7, 1));
+        assert!((0..9).any(|question| shuffled(7, question) != shuffled(7, 0)));
+        for position in 0..4 {
+            let count = (0..4000).filter(|seed| shuffled(*seed, 1)[position] == 2).count();
+            assert!((880..1120).contains(&count), "{count} of 4000 at {position}");
+        }
+    }
+
+    #[test]
+    fn criterion_bounds_are_inclusive() {
+        let criterion = |at_least, at_most| SuccessCriterion {
+            parameters: toml::Table::new(),
+            claim: "served".into(),
+            at_least,
+            at_most,
+        };
+        assert!(criterion(Some(95.0), None).is_met(95.0) && !criterion(Some(95.0), None).is_met(94.9));
+        assert!(criterion(None, Some(1.0)).is_met(0.0) && !criterion(None, Some(1.0)).is_met(1.1));
+        assert!(!criterion(Some(0.0), None).is_met(f64::NAN) && !criterion(None, Some(0.0)).is_met(f64::NAN));
+    }
+}

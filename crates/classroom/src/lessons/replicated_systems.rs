@@ -1,0 +1,193 @@
+//! Helpers for lessons about the built-in replicated systems. These lessons run standard scenarios with their own sites
+//! and faults, and use the standard checkers.
+
+use super::claim::Measurement;
+use super::evidence::{EvidenceTable, percent};
+use super::model::{DerivedValue, VariantResults, VariantSetup};
+use super::simulation::{secs_to_ns, timed_fault};
+use schism::fault::kinds::Partition;
+use schism::fault::model::{Fault, Target};
+use schism::history::{Operation, OperationStatus};
+use schism::run::System;
+use schism::run::operation_spans;
+use schism::run::request_spans::RequestTimeline;
+use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome, run};
+use schism::scenario::{Scenario, ScriptedOp, Site, find_built_in};
+use schism::trace::{EventKind, HostId};
+use std::collections::BTreeSet;
+
+/// Returns the built-in scenario with the given name.
+pub(crate) fn scenario(name: &str) -> Scenario {
+    find_built_in(name).expect("the lesson's scenario is built in").prefer_fast()
+}
+
+/// Creates a site with the given numbers of nodes and clients.
+pub(crate) fn site(name: &str, nodes: u16, clients: u16) -> Site {
+    Site { name: name.into(), nodes, clients, witness: false, standby: false }
+}
+
+/// Returns the size of the smallest majority of `voters`.
+pub(crate) fn majority(voters: u16) -> u16 {
+    voters / 2 + 1
+}
+
+/// Creates a partition between two groups of hosts.
+pub(crate) fn partition(groups: [&[&str]; 2], at_s: f64, for_s: f64) -> Fault {
+    let targets = |names: &[&str]| names.iter().map(|name| Target(name.to_string())).collect();
+    timed_fault(at_s, for_s, Partition { groups: groups.map(targets).to_vec() }.into())
+}
+
+/// The time that every node needs to react to a partition, in maximum election timeouts.
+pub(crate) const SETTLE_TIMEOUTS: f64 = 3.0;
+/// The time for which clients continue after the last fault, in seconds.
+const RECOVERY_S: f64 = 8.0;
+
+/// Returns the client timeout in seconds.
+pub(crate) fn timeout_s(scenario: &Scenario) -> f64 {
+    scenario.timing.operation_timeout_ms as f64 / 1000.0
+}
+
+/// Returns the period of a partition in which every node has reacted to it, in seconds. The period ends one client
+/// timeout before the partition heals, so that healing cannot rescue an operation offered in it.
+pub(crate) fn settled_period_s(scenario: &Scenario, partition_at_s: f64, partition_s: f64) -> (f64, f64) {
+    let election_s = scenario.timing.election_max_ms as f64 / 1000.0;
+    (partition_at_s + SETTLE_TIMEOUTS * election_s, partition_at_s + partition_s - timeout_s(scenario))
+}
+
+/// Returns the placeholder values that describe a partition in the `split-brain` scenario and its measurement period.
+pub(crate) fn partition_figures(partition_at_s: f64, partition_s: f64) -> Vec<DerivedValue> {
+    let scenario = scenario("split-brain");
+    let (from_s, until_s) = settled_period_s(&scenario, partition_at_s, partition_s);
+    vec![
+        ("healed_s", partition_at_s + partition_s),
+        ("from_s", from_s),
+        ("until_s", until_s),
+        ("timeout_s", timeout_s(&scenario)),
+    ]
+}
+
+/// Resizes a scenario to outlast its faults, keeping the operation rate.
+pub(crate) fn fit_duration(scenario: &mut Scenario, fault_ends_s: f64) {
+    let (before_ms, ms) = (scenario.timing.duration_ms, ((fault_ends_s + RECOVERY_S) * 1000.0) as u64);
+    scenario.workload.operations = (u64::from(scenario.workload.operations) * ms / before_ms) as u32;
+    scenario.timing.duration_ms = ms;
+}
+
+/// Runs and checks a system under a scenario, as one variant of a lesson.
+pub(crate) fn run_checked(
+    scenario: &Scenario,
+    system: System,
+    setup: &VariantSetup,
+    evidence: impl Fn(&CompletedRun) -> EvidenceTable,
+    measure: impl Fn(&CompletedRun) -> Vec<Measurement>,
+) -> Result<VariantResults, RunError> {
+    let run = run(scenario, system, setup.seed, &RunOptions::default())?;
+    let outcome = &run.outcome;
+    Ok(VariantResults {
+        measured: measure(&run),
+        evidence: vec![evidence(&run)],
+        timelines: request_spans(&run),
+        trace_digest: outcome.digest,
+        simulated_s: outcome.simulated_s,
+    })
+}
+
+/// Returns the spans of the scripted operations, ordered by planned start time.
+fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
+    let scripted: BTreeSet<_> = run.plan.load.script.iter().map(|op| op.id).collect();
+    let mut operations: Vec<&Operation> =
+        run.history.operations.iter().filter(|operation| scripted.contains(&operation.id)).collect();
+    operations.sort_by_key(|operation| (operation.planned_ns, operation.id));
+    operation_spans::operation_timelines(run, operations)
+}
+
+/// A selection of offered operations by site, period and kind.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OperationFilter<'a> {
+    /// The sites of the clients.
+    pub sites: &'a [&'a str],
+    /// The half-open range of planned start times, in seconds.
+    pub period_s: (f64, f64),
+    /// `Some(true)` for writes, `Some(false)` for reads, `None` for both.
+    pub writes: Option<bool>,
+}
+
+/// Returns the percentage of the selected operations that were acknowledged within the client timeout of their planned
+/// start. An operation that is never sent, because its client is blocked on the previous one, counts as not served.
+pub(crate) fn percent_served(run: &CompletedRun, offered: OperationFilter<'_>) -> f64 {
+    let OperationFilter { sites, period_s: (from_s, until_s), writes } = offered;
+    let clients = run.scenario.client_sites();
+    let is_selected_client = |client: u32| {
+        let site = clients.get(client as usize).map(|site| run.scenario.sites[*site].name.as_str());
+        site.is_some_and(|site| sites.contains(&site))
+    };
+    let script = &run.plan.load.script;
+    let is_offered = |op: &&ScriptedOp| {
+        let is_planned = (secs_to_ns(from_s)..secs_to_ns(until_s)).contains(&(op.at_us * 1000));
+        is_selected_client(op.client) && is_planned && writes.is_none_or(|writes| op.op.is_write() == writes)
+    };
+    let offered: BTreeSet<u32> = script.iter().filter(is_offered).map(|op| op.id).collect();
+    let timeout_ns = secs_to_ns(timeout_s(&run.scenario));
+    let is_in_time = |operation: &&Operation| {
+        let is_acknowledged = matches!(operation.status, OperationStatus::Ok { .. });
+        offered.contains(&operation.id) && is_acknowledged && operation.end_ns <= operation.planned_ns + timeout_ns
+    };
+    percent(run.history.operations.iter().filter(is_in_time).count(), offered.len())
+}
+
+/// Returns 1 for true and 0 for false, as the measurement of a yes/no claim.
+pub(crate) fn indicator(condition: bool) -> f64 {
+    f64::from(u8::from(condition))
+}
+
+/// Returns whether a split-brain was certified.
+pub(crate) fn has_split_brain(outcome: &RunOutcome) -> bool {
+    outcome.conflicting_acks > 0
+}
+
+/// Builds a table of each site's availability around the first fault, in two-second steps.
+pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
+    let sites: Vec<&str> =
+        run.scenario.sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
+    let mut header = vec!["offered at second"];
+    header.extend(&sites);
+    let mut table = EvidenceTable::new("percentage of each site's operations that were served in time", &header);
+    let schedule = run.plan.faults();
+    let first_s = schedule.iter().map(|fault| fault.at_ms).min().unwrap_or(8000) as f64 / 1000.0;
+    for step in -2..3 {
+        let from_s = first_s + 2.0 * f64::from(step);
+        let share = |site: &&str| {
+            let share =
+                percent_served(run, OperationFilter { sites: &[site], period_s: (from_s, from_s + 2.0), writes: None });
+            if share.is_nan() { "-".into() } else { format!("{share:.0} %") }
+        };
+        let second = format!("{from_s:.0} to {:.0}", from_s + 2.0);
+        table.push_row([second].into_iter().chain(sites.iter().map(share)));
+    }
+    table
+}
+
+/// Builds a table of the time since each node last received a message from each peer, as of `at_s`. This is all that a
+/// node knows about its peers.
+pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable {
+    let at_ns = (at_s * 1e9) as u64;
+    let nodes: Vec<HostId> = run.trace.node_ids().collect();
+    let mut header = vec!["receiver".to_string()];
+    header.extend(nodes.iter().map(|node| format!("from {}", run.trace.name(*node))));
+    let title = format!("server logs at {at_s:.1} s: milliseconds since the last message");
+    let mut table = EvidenceTable { title, header, rows: Vec::new() };
+    for receiver in &nodes {
+        let since = |sender: &HostId| {
+            let received =
+                run.trace.events.iter().take_while(|event| event.t_ns <= at_ns).filter(|event| event.host == *receiver);
+            let received =
+                received.filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if from == *sender));
+            received.last().map_or("-".into(), |event| ((at_ns - event.t_ns) / 1_000_000).to_string())
+        };
+        let topology = &run.plan.world.topology;
+        let site = topology.site_of(*receiver).map(|site| topology.sites[site].name.clone());
+        let name = format!("{} ({})", run.trace.name(*receiver), site.unwrap_or_default());
+        table.push_row([name].into_iter().chain(nodes.iter().map(since)));
+    }
+    table
+}

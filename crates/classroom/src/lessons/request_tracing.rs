@@ -1,0 +1,362 @@
+//! Traces the requests of a lesson, and builds each request's timeline of spans.
+//!
+//! Instrumented code reports only the start of each span (`begin_span`), which also ends the previous one. A request's
+//! task carries a `TraceContext`. The context reaches the responding host outside the simulated network, so tracing
+//! does not change any event of the run.
+//!
+//! The `http` and `dns` modules record connections, requests, responses and timeouts for every lesson that uses them. A
+//! lesson adds spans for its own queues and processing.
+
+use schism::host::Host;
+use schism::host::link::ConnectionId;
+use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
+use schism::trace::HostId;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::pin::Pin;
+
+/// Identifies the request, and the call within it, that a task is working on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct TraceContext {
+    request: usize,
+    call: usize,
+}
+
+/// The key by which a responding host finds the caller's trace context.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum CallKey {
+    /// A byte stream that carries one request at a time.
+    Stream(ConnectionId),
+    /// A source port that sends one request at a time.
+    Port(HostId, u16),
+    /// One of many requests on a connection, identified by server and path. Each path has at most one request in
+    /// flight.
+    Path(HostId, String),
+}
+
+/// The result of a traced request. It must state whether it succeeded, so that completion alone does not count as
+/// success.
+pub(super) trait RequestOutcome {
+    /// Returns whether the request was served.
+    fn is_served(&self) -> bool;
+}
+
+impl RequestOutcome for bool {
+    fn is_served(&self) -> bool {
+        *self
+    }
+}
+
+impl<T> RequestOutcome for Option<T> {
+    fn is_served(&self) -> bool {
+        self.is_some()
+    }
+}
+
+impl<T, E> RequestOutcome for Result<T, E> {
+    fn is_served(&self) -> bool {
+        self.is_ok()
+    }
+}
+
+/// The start of a span.
+#[derive(Debug, Clone)]
+struct SpanStart {
+    t_ns: u64,
+    phase: SpanKind,
+    label: String,
+    /// The propagation delay, or 0 if unknown. Any time beyond it is attributed to loss.
+    min_ns: u64,
+    /// Whether the span is shown even if it has zero length.
+    is_note: bool,
+}
+
+/// The state of a call, with a link to the call that it is nested in.
+#[derive(Debug, Clone, Copy)]
+struct CallState {
+    parent: Option<usize>,
+    is_open: bool,
+}
+
+#[derive(Default)]
+struct RequestTrace {
+    at_ns: u64,
+    ended_ns: Option<u64>,
+    served: Option<bool>,
+    marks: Vec<SpanStart>,
+}
+
+/// The traced requests of one simulation.
+#[derive(Default)]
+struct Tracer {
+    requests: Vec<RequestTrace>,
+    calls: Vec<CallState>,
+    /// The calls in flight, each with its one-way propagation delay.
+    in_flight: BTreeMap<CallKey, (TraceContext, u64)>,
+}
+
+thread_local! {
+    // A simulation runs on one thread, and a thread runs one simulation at a time.
+    static TRACER: RefCell<Tracer> = RefCell::default();
+}
+
+tokio::task_local! {
+    static CONTEXT: TraceContext;
+}
+
+/// Resets the tracer for a simulation that is about to run on this thread.
+pub(super) fn start_tracing() {
+    TRACER.with(|tracer| tracer.take());
+}
+
+/// Returns the request timelines of the simulation that ran on this thread. `slack_ns` is the maximum delay that
+/// rounding to ticks adds to a propagation delay.
+pub(super) fn finish_tracing(slack_ns: u64) -> Vec<RequestTimeline> {
+    TRACER.with(|tracer| tracer.take()).requests.into_iter().map(|trace| trace.into_timeline(slack_ns)).collect()
+}
+
+/// Returns the trace context of the current task, if it has one.
+pub(super) fn current_context() -> Option<TraceContext> {
+    CONTEXT.try_with(|context| *context).ok()
+}
+
+/// Traces a request until its future completes.
+pub(super) async fn trace_request<F: Future<Output: RequestOutcome>>(host: Host, request: F) -> F::Output {
+    let at_ns = host.now_ns();
+    let context = TRACER.with_borrow_mut(|tracer| {
+        tracer.calls.push(CallState { parent: None, is_open: true });
+        tracer.requests.push(RequestTrace { at_ns, ..RequestTrace::default() });
+        TraceContext { request: tracer.requests.len() - 1, call: tracer.calls.len() - 1 }
+    });
+    context.begin_span(at_ns, SpanKind::Idle, &location_label(&host));
+    let output = CONTEXT.scope(context, request).await;
+    let ended_ns = host.now_ns();
+    TRACER.with_borrow_mut(|tracer| {
+        if let Some(trace) = tracer.requests.get_mut(context.request) {
+            (trace.ended_ns, trace.served) = (Some(ended_ns), Some(output.is_served()));
+        }
+        if let Some(call) = tracer.calls.get_mut(context.call) {
+            call.is_open = false;
+        }
+    });
+    output
+}
+
+fn location_label(host: &Host) -> String {
+    format!("at {}", host.name())
+}
+
+/// Starts a new span in the current task's request.
+pub(super) fn begin_span(host: &Host, part: SpanKind, label: &str) {
+    current_context().into_iter().for_each(|context| context.begin_span(host.now_ns(), part, label));
+}
+
+/// Adds a zero-length span, such as a cache hit, to the current task's request.
+pub(super) fn annotate(host: &Host, part: SpanKind, label: &str) {
+    current_context().into_iter().for_each(|context| context.annotate(host.now_ns(), part, label));
+}
+
+impl TraceContext {
+    /// Starts a span at `t_ns`, which may be in the future if work is scheduled ahead.
+    pub(crate) fn begin_span(self, t_ns: u64, phase: SpanKind, label: &str) {
+        self.record(SpanStart { t_ns, phase, label: label.into(), min_ns: 0, is_note: false });
+    }
+
+    fn annotate(self, t_ns: u64, phase: SpanKind, label: &str) {
+        self.record(SpanStart { t_ns, phase, label: label.into(), min_ns: 0, is_note: true });
+    }
+
+    /// Records the start of a span, unless the call has been abandoned.
+    fn record(self, mark: SpanStart) {
+        TRACER.with_borrow_mut(|tracer| {
+            if !tracer.is_open(self.call) {
+                return;
+            }
+            let Some(RequestTrace { marks, .. }) = tracer.requests.get_mut(self.request) else { return };
+            // Spans that were scheduled for later no longer happen.
+            while marks.last().is_some_and(|last| last.t_ns > mark.t_ns) {
+                marks.pop();
+            }
+            marks.push(mark);
+        });
+    }
+}
+
+impl Tracer {
+    fn is_open(&self, call: usize) -> bool {
+        let mut call = Some(call);
+        while let Some(CallState { parent, is_open }) = call.and_then(|call| self.calls.get(call)) {
+            if !is_open {
+                return false;
+            }
+            call = *parent;
+        }
+        true
+    }
+}
+
+/// A guard for a call in flight within the current request. Dropping it before the response arrives marks the call as
+/// abandoned.
+pub(super) struct CallGuard {
+    host: Host,
+    context: Option<TraceContext>,
+    key: Option<CallKey>,
+    is_complete: bool,
+}
+
+impl CallGuard {
+    /// Starts a call whose message is sent now and takes `min_ns` if it is not lost or delayed. The handler that
+    /// responds on `key` inherits the trace context.
+    pub(crate) fn begin(host: &Host, key: Option<CallKey>, label: &str, min_ns: u64) -> CallGuard {
+        let context = current_context().map(|outer| {
+            let context = TRACER.with_borrow_mut(|tracer| {
+                tracer.calls.push(CallState { parent: Some(outer.call), is_open: true });
+                let context = TraceContext { request: outer.request, call: tracer.calls.len() - 1 };
+                tracer.in_flight.extend(key.clone().map(|key| (key, (context, min_ns))));
+                context
+            });
+            let (t_ns, phase) = (host.now_ns(), SpanKind::Distance);
+            context.record(SpanStart { t_ns, phase, label: label.into(), min_ns, is_note: false });
+            context
+        });
+        CallGuard { host: host.clone(), context, key, is_complete: false }
+    }
+
+    /// Records that the response has arrived.
+    pub(crate) fn complete(mut self) {
+        self.is_complete = true;
+    }
+}
+
+impl Drop for CallGuard {
+    fn drop(&mut self) {
+        let Some(context) = self.context else { return };
+        let t_ns = self.host.now_ns();
+        if !self.is_complete {
+            TRACER.with_borrow_mut(|tracer| {
+                let is_open = tracer.is_open(context.call);
+                let last = tracer.requests.get_mut(context.request).and_then(|open| open.marks.last_mut());
+                // Either the request or its response was lost.
+                if let Some(last) = last.filter(|last| is_open && last.phase == SpanKind::Distance && last.t_ns < t_ns)
+                {
+                    last.phase = SpanKind::Lost;
+                    last.label.push_str(": no response, abandoned");
+                }
+            });
+        }
+        context.begin_span(t_ns, SpanKind::Idle, &location_label(&self.host));
+        TRACER.with_borrow_mut(|tracer| {
+            if let Some(call) = tracer.calls.get_mut(context.call) {
+                call.is_open = false;
+            }
+            tracer.in_flight.retain(|key, _| Some(key) != self.key.as_ref());
+        });
+    }
+}
+
+/// Runs a handler, including its synchronous part, in the trace context of the call that arrived on `key`. The response
+/// is assumed to have the same propagation delay as the request.
+pub(super) fn handle_in_context<F>(
+    host: &Host,
+    key: &CallKey,
+    handler: impl FnOnce() -> F,
+) -> Pin<Box<dyn Future<Output = F::Output>>>
+where
+    F: Future + 'static,
+{
+    let in_flight = TRACER.with_borrow(|tracer| tracer.in_flight.get(key).copied());
+    let working = match in_flight {
+        Some((context, _)) => {
+            context.begin_span(host.now_ns(), SpanKind::Processing, &format!("processing on {}", host.name()));
+            CONTEXT.sync_scope(context, handler)
+        }
+        None => handler(),
+    };
+    let host = host.clone();
+    Box::pin(async move {
+        let Some((context, back_ns)) = in_flight else { return working.await };
+        let response = CONTEXT.scope(context, working).await;
+        let label = format!("response from {}", host.name());
+        context.record(SpanStart {
+            t_ns: host.now_ns(),
+            phase: SpanKind::Distance,
+            label,
+            min_ns: back_ns,
+            is_note: false,
+        });
+        response
+    })
+}
+
+impl RequestTrace {
+    fn into_timeline(self, slack_ns: u64) -> RequestTimeline {
+        let ended_ns = self.ended_ns;
+        let last_ns = ended_ns.unwrap_or_else(|| self.marks.last().map_or(self.at_ns, |mark| mark.t_ns));
+        let ends = self.marks.iter().skip(1).map(|mark| mark.t_ns).chain([last_ns]).collect::<Vec<_>>();
+        let mut spans = Vec::new();
+        for (mark, until_ns) in self.marks.into_iter().zip(ends) {
+            let until_ns = until_ns.min(last_ns);
+            let SpanStart { t_ns: from_ns, phase, label, min_ns, is_note } = mark;
+            let longest_ns = min_ns + slack_ns;
+            if phase == SpanKind::Distance && min_ns > 0 && until_ns.saturating_sub(from_ns) > longest_ns {
+                let late = format!("{label}: retransmitted or delayed");
+                spans.push(RequestSpan { kind: SpanKind::Lost, label: late, from_ns, until_ns: until_ns - longest_ns });
+                spans.push(RequestSpan { kind: phase, label, from_ns: until_ns - longest_ns, until_ns });
+            } else if from_ns < until_ns || (is_note && from_ns == until_ns) {
+                spans.push(RequestSpan { kind: phase, label, from_ns, until_ns });
+            }
+        }
+        RequestTimeline { at_ns: self.at_ns, ended_ns, served: self.served, spans }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn timeline(ended_ns: Option<u64>, marks: &[(u64, SpanKind, u64)]) -> RequestTimeline {
+        let mark = |(t_ns, phase, min_ns): &(u64, SpanKind, u64)| {
+            let (t_ns, phase, min_ns) = (*t_ns, *phase, *min_ns);
+            SpanStart { t_ns, phase, label: format!("{phase:?}"), min_ns, is_note: false }
+        };
+        RequestTrace { at_ns: 10, ended_ns, served: None, marks: marks.iter().map(mark).collect() }.into_timeline(2)
+    }
+
+    fn spans(life: &RequestTimeline) -> Vec<(SpanKind, u64, u64)> {
+        life.spans.iter().map(|span| (span.kind, span.from_ns, span.until_ns)).collect()
+    }
+
+    #[test]
+    fn spans_are_contiguous() {
+        let life =
+            timeline(Some(50), &[(10, SpanKind::Idle, 0), (10, SpanKind::Distance, 19), (30, SpanKind::Queueing, 0)]);
+        assert_eq!(spans(&life), [(SpanKind::Distance, 10, 30), (SpanKind::Queueing, 30, 50)]);
+        let cut_short = timeline(None, &[(10, SpanKind::Distance, 5), (16, SpanKind::Queueing, 0)]);
+        assert_eq!((spans(&cut_short), cut_short.ended_ns), (vec![(SpanKind::Distance, 10, 16)], None));
+    }
+
+    #[test]
+    fn time_beyond_propagation_delay_counts_as_lost() {
+        let life = timeline(Some(230), &[(10, SpanKind::Distance, 18)]);
+        assert_eq!(spans(&life), [(SpanKind::Lost, 10, 210), (SpanKind::Distance, 210, 230)]);
+    }
+
+    #[test]
+    fn abandoned_call_drops_scheduled_spans() {
+        start_tracing();
+        TRACER.with_borrow_mut(|tracer| {
+            tracer.calls =
+                vec![CallState { parent: None, is_open: true }, CallState { parent: Some(0), is_open: true }];
+            tracer.requests.push(RequestTrace { at_ns: 0, ended_ns: Some(40), ..RequestTrace::default() });
+        });
+        let (client, server) = (TraceContext { request: 0, call: 0 }, TraceContext { request: 0, call: 1 });
+        server.begin_span(0, SpanKind::Queueing, "queue");
+        server.begin_span(90, SpanKind::Processing, "work");
+        client.begin_span(30, SpanKind::Idle, "gives up");
+        TRACER.with_borrow_mut(|tracer| tracer.calls[1].is_open = false);
+        server.begin_span(35, SpanKind::Processing, "too late");
+        let lives = finish_tracing(0);
+        assert_eq!(spans(&lives[0]), [(SpanKind::Queueing, 0, 30), (SpanKind::Idle, 30, 40)]);
+    }
+}

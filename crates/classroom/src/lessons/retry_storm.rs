@@ -1,0 +1,347 @@
+//! The `retry-storm` lesson: a server stalls briefly, and its clients' retries keep it overloaded.
+//!
+//! A stall of D seconds leaves a backlog. If each client times out after T and retries up to r times, the backlog holds
+//! every attempt: lambda (D + (D - T) + (D - 2T) + ...). If the backlog takes longer than T to serve, every response is
+//! late, every client retries, and the load stays at lambda (1 + r) > mu indefinitely. This is a metastable failure
+//! (Bronson et al., HotOS 2021). Spreading the same number of attempts over more time does not change their rate.
+
+use super::claim::Tolerance::Absolute;
+use super::claim::{Measurement, Predictions};
+use super::components;
+use super::evidence::EvidenceTable;
+use super::http::{HttpResponse, get_ok, parse_numbers, serve};
+use super::model::{
+    DerivedValue, HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
+};
+use super::request_tracing::{self, TraceContext};
+use super::simulation::{paced_arrivals, secs_to_ns, sleep_until, workload_rng};
+use hyper::StatusCode;
+use schism::host::Host;
+use schism::rng;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tower::retry::backoff::{Backoff, ExponentialBackoff, ExponentialBackoffMaker, MakeBackoff};
+use tower::retry::budget::{Budget, TpsBudget};
+use tower::retry::{Policy, Retry};
+use tower::{ServiceExt, service_fn};
+
+const NO_RETRY: &str = "no-retry";
+const IMMEDIATE: &str = "immediate";
+const BACKOFF: &str = "backoff";
+const BUDGET: &str = "budget";
+const DEADLINE: &str = "deadline-aware";
+
+const BEFORE: &str = "served in time before the stall";
+const BACKLOG: &str = "backlog when the stall ends";
+const AFTER: &str = "served in time long after the stall";
+
+/// The lifetime of a deposit in the retry budget, in seconds.
+const BUDGET_WINDOW_S: u64 = 10;
+/// The minimum and maximum backoff, in seconds, before jitter is applied.
+const BACKOFF_S: (f64, f64) = (0.2, 2.0);
+
+/// The length of the measurement window after the stall, in seconds.
+const WINDOW_S: f64 = 6.0;
+
+/// The lesson's parameters, documented with their symbols in `lessons/retry-storm.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RetryStorm {
+    requests_per_s: f64,
+    served_per_s: f64,
+    timeout_s: f64,
+    retries: u32,
+    failing_share: f64,
+    budget_share: f64,
+    stall_at_s: f64,
+    stall_s: f64,
+    duration_s: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl RetryStorm {
+    /// Returns the number of queued attempts when the stall ends, if clients retry up to `retries` times.
+    fn backlog(&self, retries: u32) -> f64 {
+        let attempts = |after: u32| (self.stall_s - f64::from(after) * self.timeout_s).max(0.0);
+        self.requests_per_s * (0..=retries).map(attempts).sum::<f64>()
+    }
+
+    /// Returns the percentage of requests that succeed when none times out.
+    fn healthy_percent(&self, retries: u32) -> f64 {
+        100.0 * (1.0 - self.failing_share.powi(retries as i32 + 1))
+    }
+
+    /// Returns whether the backlog left by the stall sustains itself.
+    fn is_metastable(&self) -> bool {
+        let storm = self.requests_per_s * f64::from(1 + self.retries);
+        self.served_per_s < storm && self.backlog(self.retries) > self.served_per_s * self.timeout_s
+    }
+
+    /// Returns the maximum duration of a request, including all attempts and backoff.
+    fn max_request_s(&self) -> f64 {
+        self.timeout_s * (1.0 + f64::from(self.retries)) + BACKOFF_S.1 * f64::from(self.retries)
+    }
+
+    /// Returns the measurement window after the stall.
+    fn measured_period_s(&self) -> (f64, f64) {
+        let until = self.duration_s - self.max_request_s();
+        (until - WINDOW_S, until)
+    }
+
+    /// Returns the time by which the recovering variants have recovered: without retries, the queueing delay is below T
+    /// again.
+    fn recovered_s(&self) -> f64 {
+        let spare_per_s = self.served_per_s - self.requests_per_s * (1.0 + self.budget_share);
+        let excess = (self.backlog(0) - self.served_per_s * self.timeout_s).max(0.0);
+        let shrinking_s = if spare_per_s > 0.0 { excess / spare_per_s } else { 0.0 };
+        self.stall_at_s + self.stall_s + self.timeout_s + shrinking_s
+    }
+}
+
+/// The log records the time and the length of the server's queue after each change.
+type Sim = components::LessonSim<RetryStorm, Vec<(u64, usize)>>;
+
+impl LessonModel for RetryStorm {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        vec![
+            ("requests_per_s", 1.0..=(0.95 * self.served_per_s).min(500.0)),
+            ("duration_s", (self.recovered_s() + self.max_request_s() + WINDOW_S + 2.0).ceil()..=300.0),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        let (from_s, until_s) = self.measured_period_s();
+        vec![("from_s", from_s), ("until_s", until_s)]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        for variant in self.variants() {
+            let name = variant.name;
+            let retries = if name == NO_RETRY { 0 } else { self.retries };
+            let healthy = (self.healthy_percent(retries), "%");
+            let rationale = format!("1 - p^{}, where an attempt fails with p = {}", retries + 1, self.failing_share);
+            claims.add(BEFORE, name, healthy, Absolute(1.5), rationale);
+            if [NO_RETRY, IMMEDIATE, DEADLINE].contains(&name) {
+                let rationale = format!("lambda x sum of max(0, D - jT) for j = 0 to {retries}");
+                let backlog = (self.backlog(retries), "attempts");
+                // Allow 15 %, or the few attempts that are in service at any time.
+                let within = Absolute((0.15 * backlog.0).max(4.0));
+                claims.add(BACKLOG, name, backlog, within, rationale);
+            }
+            let (after, rationale) = match name {
+                // Backoff may suffice if the server has spare capacity, so predict nothing.
+                BACKOFF if self.is_metastable() && 2.0 * self.requests_per_s < self.served_per_s => continue,
+                IMMEDIATE | BACKOFF if self.is_metastable() => {
+                    let rationale = "the backlog takes longer than T to serve, and lambda (1 + r) > mu sustains it";
+                    ((0.0, "%"), rationale.to_string())
+                }
+                IMMEDIATE | BACKOFF => (healthy, "the backlog is served within T, so no client retries".to_string()),
+                // Only successes fund retries, so the system may still recover. Predict nothing.
+                BUDGET if self.requests_per_s * (1.0 + self.budget_share) >= self.served_per_s => continue,
+                BUDGET => (healthy, "lambda (1 + b) < mu: the queue shrinks".to_string()),
+                DEADLINE => (healthy, "the server only works on requests that can meet their deadline".to_string()),
+                _ => (healthy, "lambda < mu: the queue shrinks".to_string()),
+            };
+            claims.add(AFTER, name, after, Absolute(4.0), rationale);
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        paced_arrivals(&mut workload_rng(seed), self.requests_per_s, self.duration_s, 0)
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.duration_s, self.latency_ms)
+            .host("server", Sim::server)
+            .host("clients", Sim::clients)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+/// An attempt in the server's queue.
+struct Job {
+    /// The time at which the client times out.
+    deadline_ns: u64,
+    /// The trace context of the request.
+    context: Option<TraceContext>,
+    done: oneshot::Sender<()>,
+}
+
+/// The error of a failed attempt.
+struct Failed;
+
+/// A variant's retry policy. The tower request is the attempt number.
+#[derive(Clone)]
+struct RetryPolicy {
+    max_retries: u32,
+    budget: Option<Rc<TpsBudget>>,
+    backoff: Option<ExponentialBackoff<Jitter>>,
+}
+
+/// A source of jitter for tower. It is a pure hash, so each request has an independent sequence.
+#[derive(Clone)]
+struct Jitter {
+    seed: u64,
+    number: u64,
+    counter: u64,
+}
+
+impl tower::util::rng::Rng for Jitter {
+    fn next_u64(&mut self) -> u64 {
+        self.counter += 1;
+        rng::hash(self.seed, &[self.number, self.counter])
+    }
+}
+
+impl Policy<u32, (), Failed> for RetryPolicy {
+    type Future = Pin<Box<dyn Future<Output = ()>>>;
+
+    fn retry(&mut self, attempt: &mut u32, result: &mut Result<(), Failed>) -> Option<Self::Future> {
+        if result.is_ok() {
+            self.budget.iter().for_each(|budget| budget.deposit());
+            return None;
+        }
+        if *attempt == self.max_retries || self.budget.as_ref().is_some_and(|budget| !budget.withdraw()) {
+            return None;
+        }
+        *attempt += 1;
+        match &mut self.backoff {
+            Some(backoff) => Some(Box::pin(backoff.next_backoff())),
+            None => Some(Box::pin(std::future::ready(()))),
+        }
+    }
+
+    fn clone_request(&mut self, attempt: &u32) -> Option<u32> {
+        Some(*attempt)
+    }
+}
+
+impl Sim {
+    /// Runs a server with one FIFO queue, which serves `/number/attempt/deadline`.
+    async fn server(self: Rc<Self>, host: Host) {
+        let (queue, jobs) = mpsc::unbounded_channel();
+        host.spawn(self.clone().work(host.clone(), jobs));
+        serve(host, async move |host, path| {
+            let [number, attempt, deadline_ns] = parse_numbers(&path);
+            if rng::bernoulli(rng::hash(self.seed, &[number, attempt]), (self.params.failing_share * 1e6) as u32) {
+                return HttpResponse::from_status(StatusCode::SERVICE_UNAVAILABLE);
+            }
+            let (done, served) = oneshot::channel();
+            self.record_queue_change(host, 1);
+            request_tracing::begin_span(host, SpanKind::Queueing, "waits in the server's queue");
+            // The receiver lives as long as the process.
+            let _ = queue.send(Job { deadline_ns, context: request_tracing::current_context(), done });
+            served.await.map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |()| HttpResponse::ok())
+        })
+        .await;
+    }
+
+    fn record_queue_change(&self, host: &Host, change: isize) {
+        let length = self.log().last().map_or(0, |(_, length)| *length);
+        self.log().push((host.now_ns(), length.saturating_add_signed(change)));
+    }
+
+    /// Serves queued attempts one at a time.
+    async fn work(self: Rc<Self>, host: Host, mut jobs: mpsc::UnboundedReceiver<Job>) {
+        let p = &self.params;
+        let (service_ns, stall_ns) =
+            (secs_to_ns(1.0 / p.served_per_s), secs_to_ns(p.stall_at_s)..secs_to_ns(p.stall_at_s + p.stall_s));
+        // The one-way delay, plus one tick at each end.
+        let return_delay_ns = (p.latency_ms + 2 * p.tick_ms) * 1_000_000;
+        // Schedule work at exact times, so that timer rounding does not change the rate.
+        let mut free_ns = 0;
+        while let Some(job) = jobs.recv().await {
+            if stall_ns.contains(&host.now_ns().max(free_ns)) {
+                sleep_until(&host, stall_ns.end).await;
+            }
+            // Dropping only expired attempts is not enough: a FIFO queue would then serve attempts that are about to
+            // expire, and their responses would arrive just after the deadline.
+            if self.variant == DEADLINE && job.deadline_ns < host.now_ns() + service_ns + return_delay_ns {
+                self.record_queue_change(&host, -1);
+                continue;
+            }
+            let start_ns = host.now_ns().max(free_ns);
+            free_ns = start_ns + service_ns;
+            job.context
+                .into_iter()
+                .for_each(|context| context.begin_span(start_ns, SpanKind::Processing, "server processing"));
+            sleep_until(&host, free_ns).await;
+            self.record_queue_change(&host, -1);
+            // The client may have timed out, in which case the work was wasted.
+            let _ = job.done.send(());
+        }
+    }
+
+    async fn clients(self: Rc<Self>, host: Host) {
+        // Create the budget here, so that its windows start on the simulated clock.
+        let budget = Rc::new(TpsBudget::new(Duration::from_secs(BUDGET_WINDOW_S), 0, self.params.budget_share as f32));
+        self.offer(host, async move |sim, host, number| {
+            let attempts = service_fn(|attempt| sim.attempt(host, number, attempt));
+            Retry::new(sim.policy(number, &budget), attempts).oneshot(0).await.is_ok()
+        })
+        .await;
+    }
+
+    fn policy(&self, number: usize, budget: &Rc<TpsBudget>) -> RetryPolicy {
+        let jitter = Jitter { seed: self.seed, number: number as u64, counter: 0 };
+        let (min, max) = (Duration::from_secs_f64(BACKOFF_S.0), Duration::from_secs_f64(BACKOFF_S.1));
+        let mut maker = ExponentialBackoffMaker::new(min, max, 1.0, jitter)
+            .expect("the minimum backoff does not exceed the maximum");
+        RetryPolicy {
+            max_retries: if self.variant == NO_RETRY { 0 } else { self.params.retries },
+            budget: (self.variant == BUDGET).then(|| budget.clone()),
+            backoff: (self.variant == BACKOFF).then(|| maker.make_backoff()),
+        }
+    }
+
+    /// Makes one attempt on a new connection.
+    async fn attempt(&self, host: &Host, number: usize, attempt: u32) -> Result<(), Failed> {
+        let deadline_ns = host.now_ns() + Duration::from_secs_f64(self.params.timeout_s).as_nanos() as u64;
+        let path = format!("/{number}/{attempt}/{deadline_ns}");
+        get_ok(host, "server", &path, self.params.timeout_s).await.map(drop).ok_or(Failed)
+    }
+
+    /// Returns the queue length just before `t_s`.
+    fn queue_at(&self, t_s: f64) -> usize {
+        self.log().iter().rfind(|(at_ns, _)| *at_ns < secs_to_ns(t_s)).map_or(0, |(_, length)| *length)
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (p, requests) = (&self.params, self.requests());
+        vec![
+            Measurement::new(BEFORE, requests.offered((1.0, p.stall_at_s - p.timeout_s)).percent_served()),
+            Measurement::new(BACKLOG, self.queue_at(p.stall_at_s + p.stall_s) as f64),
+            Measurement::new(AFTER, requests.offered(p.measured_period_s()).percent_served()),
+        ]
+    }
+
+    /// Builds a per-second table from before the stall until two seconds after it.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let (p, requests) = (&self.params, self.requests());
+        let header = ["second", "offered", "served in time", "unserved", "median ms", "p99 ms", "in queue"];
+        let mut table = EvidenceTable::new("client metrics and server queue length, per second", &header);
+        for second in (p.stall_at_s - 3.0) as u32..(p.stall_at_s + p.stall_s + 2.0).ceil() as u32 {
+            let period_s = (f64::from(second), f64::from(second + 1));
+            let (offered, ended) = (requests.offered(period_s).count(), requests.ended(period_s));
+            let (served, unserved, queue) =
+                (ended.served().count(), ended.unserved().count(), self.queue_at(period_s.1));
+            table.push_cells(&[
+                &second,
+                &offered,
+                &served,
+                &unserved,
+                &ended.latency_ms(0.5),
+                &ended.latency_ms(0.99),
+                &queue,
+            ]);
+        }
+        vec![table]
+    }
+}

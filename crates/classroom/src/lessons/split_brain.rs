@@ -1,0 +1,145 @@
+//! The `split-brain` lesson: which clients are served on each side of a network partition, and whether the two sides
+//! diverge.
+//!
+//! A side is available if it has the nodes that the design requires: a majority of all voters for consensus, or any one
+//! node for dual-primary. At most one side can have a majority, so under consensus at most one side is available and no
+//! responses conflict.
+
+use super::claim::Tolerance::Absolute;
+use super::claim::{Measurement, Predictions};
+use super::model::{DerivedValue, LessonModel, VariantResults, VariantSetup};
+use super::replicated_systems::{
+    OperationFilter, fit_duration, has_split_brain, indicator, last_contact_table, majority, partition,
+    partition_figures, percent_served, run_checked, scenario, settled_period_s, site,
+};
+use super::simulation::timed_fault;
+use schism::fault::kinds::Crash;
+use schism::fault::model::{Fault, Target};
+use schism::run::RunError;
+use schism::run::System;
+use serde::{Deserialize, Serialize};
+
+const DUAL_PRIMARY: &str = "dual-primary";
+const RAFT: &str = "raft";
+const WITNESS: &str = "raft-witness";
+const SITE_LOST: &str = "raft-site-lost";
+
+const EAST: &str = "served in time, east";
+const WEST: &str = "served in time, west";
+const SPLIT_BRAIN: &str = "split-brain certified (1: yes)";
+
+/// The time after the start of the partition at which the server logs are read, in seconds. No node has reacted by
+/// then.
+const LOG_SNAPSHOT_S: f64 = 0.5;
+
+/// The lesson's parameters, documented with their symbols in `lessons/split-brain.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SplitBrain {
+    east: u16,
+    west: u16,
+    east_with_witness: u16,
+    west_with_witness: u16,
+    witness_side: Side,
+    partition_at_s: f64,
+    partition_s: f64,
+}
+
+/// A side of the partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Side {
+    East,
+    West,
+}
+
+impl SplitBrain {
+    fn voters(&self) -> u16 {
+        self.east + self.west
+    }
+
+    /// Returns the number of voters, including the witness.
+    fn voters_with_witness(&self) -> u16 {
+        self.east_with_witness + self.west_with_witness + 1
+    }
+
+    /// Returns the fault that partitions the witness from one side. The other side's clients can still reach it,
+    /// because it may be elected, and a leader that no client can reach serves no requests.
+    fn witness_partition(&self) -> Fault {
+        let unreachable_side = if self.witness_side == Side::East { "west" } else { "east" };
+        partition([&["north"], &[unreachable_side]], self.partition_at_s, self.partition_s)
+    }
+}
+
+impl LessonModel for SplitBrain {
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        partition_figures(self.partition_at_s, self.partition_s)
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let mut predict = |variant, [east, west]: [bool; 2], diverges: bool, rationale: &str| {
+            for (claim, served) in [(EAST, east), (WEST, west)] {
+                let share = (100.0 * indicator(served), "%");
+                claims.add(claim, variant, share, Absolute(5.0), rationale);
+            }
+            let diverges = (indicator(diverges), "");
+            claims.add(SPLIT_BRAIN, variant, diverges, Absolute(0.0), rationale);
+        };
+        let has_quorum = |voters: u16, total: u16| voters >= majority(total);
+        let rationale = "the east has the primary, and the standby in the west assumes that it has crashed";
+        predict(DUAL_PRIMARY, [true, true], true, rationale);
+        let voters = self.voters();
+        let rationale = format!("only a quorum of {} out of {voters} voters can commit", majority(voters));
+        predict(RAFT, [has_quorum(self.east, voters), has_quorum(self.west, voters)], false, &rationale);
+        let voters = self.voters_with_witness();
+        let witness_vote = |side| u16::from(self.witness_side == side);
+        let east = self.east_with_witness + witness_vote(Side::East);
+        let west = self.west_with_witness + witness_vote(Side::West);
+        let rationale = format!("with the witness: {east} of {voters} in the east, {west} in the west");
+        predict(WITNESS, [has_quorum(east, voters), has_quorum(west, voters)], false, &rationale);
+        let rationale = "the surviving nodes on one side of the partition must form a quorum";
+        predict(SITE_LOST, [false, has_quorum(self.west, self.voters())], false, rationale);
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        vec![partition([&["east"], &["west"]], self.partition_at_s, self.partition_s)]
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let mut scenario = scenario(if setup.variant == WITNESS { "split-brain-witness" } else { "split-brain" });
+        scenario.faults = setup.faults.clone();
+        fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
+        let clients = scenario.sites[0].clients;
+        match setup.variant {
+            WITNESS => {
+                scenario.sites[0] = site("east", self.east_with_witness, clients);
+                scenario.sites[1] = site("west", self.west_with_witness, clients);
+                scenario.faults.push(self.witness_partition());
+            }
+            _ => scenario.sites = vec![site("east", self.east, clients), site("west", self.west, clients)],
+        }
+        if setup.variant == SITE_LOST {
+            let crash = |node| Crash { target: Target(format!("n{node}")) }.into();
+            scenario
+                .faults
+                .extend((1..=self.east).map(|node| timed_fault(self.partition_at_s, self.partition_s, crash(node))));
+        }
+        scenario.sites[1].standby = setup.variant == DUAL_PRIMARY;
+        let system = if setup.variant == DUAL_PRIMARY { System::DUAL_PRIMARY } else { System::RAFT };
+        let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
+        let evidence = |run: &_| last_contact_table(run, self.partition_at_s + LOG_SNAPSHOT_S);
+        run_checked(&scenario, system, setup, evidence, |run| {
+            vec![
+                Measurement::new(
+                    EAST,
+                    percent_served(run, OperationFilter { sites: &["east"], period_s, writes: None }),
+                ),
+                Measurement::new(
+                    WEST,
+                    percent_served(run, OperationFilter { sites: &["west"], period_s, writes: None }),
+                ),
+                Measurement::new(SPLIT_BRAIN, indicator(has_split_brain(&run.outcome))),
+            ]
+        })
+    }
+}

@@ -1,0 +1,407 @@
+//! The `tcp-or-udp` lesson: a live video stream over a lossy link.
+//!
+//! TCP delivers in order, so all data behind a lost packet waits for its fast retransmit, which is triggered by the
+//! third duplicate ACK. With one frame every I and a one-way delay L, the retransmission arrives 3 I + 3 L after the
+//! original was sent. With a playout delay D, each lost packet therefore makes (3 I + 3 L - D) / I frames late, and a
+//! packet that is lost twice waits for a retransmission timeout. With datagrams, each lost packet costs exactly one
+//! frame, and no frame is late.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components;
+use super::evidence::{EvidenceTable, mean, percent, percentile_ms};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::simulation::{host_id, packet_loss, sleep_until, workload_rng};
+use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
+use rand::RngExt;
+use schism::fault::model::Fault;
+use schism::host::Host;
+use schism::run::RunError;
+use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
+use serde::{Deserialize, Serialize};
+use std::rc::Rc;
+
+const TCP: &str = "tcp";
+const TCP_BUFFERED: &str = "tcp-waiting";
+const DATAGRAMS: &str = "datagrams";
+const DATAGRAMS_TWICE: &str = "datagrams-twice";
+
+const MISSING: &str = "frames missing when due";
+const LATE: &str = "frames late";
+const LOST: &str = "frames lost";
+const PLAYOUT_DELAY: &str = "playout delay";
+const BYTES: &str = "bytes sent per frame byte";
+const PERIODS: u32 = 6;
+
+/// The time at which streaming and packet loss start, in seconds.
+const START_S: f64 = 1.0;
+/// The time allowed for the last frames to arrive, in seconds.
+const DRAIN_S: f64 = 8.0;
+/// The size of a frame. Two frames fit into one packet.
+const FRAME_BYTES: usize = 400;
+/// The size of a frame's sequence number.
+const SEQUENCE_BYTES: usize = 4;
+
+const CAMERA: &str = "camera";
+const VIEWER: &str = "viewer";
+/// The port of the first stream.
+const PORT: u16 = 5000;
+
+/// The lesson's parameters, documented with their symbols in `lessons/tcp-or-udp.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TcpOrUdp {
+    streams: u32,
+    stream_s: f64,
+    interval_ms: f64,
+    latency_ms: u64,
+    loss_percent: f64,
+    due_ms: f64,
+    waiting_due_ms: f64,
+    tick_ms: u64,
+}
+
+impl TcpOrUdp {
+    /// Builds a timeline for each frame: in flight, blocked by a lost packet, and in the playout buffer.
+    fn timelines(&self, log: &Log) -> Vec<RequestTimeline> {
+        let one_way_ns = self.latency_ms * 1_000_000;
+        let timeline = |frame: &Frame| {
+            let mut spans = Vec::new();
+            let mut at_ns = frame.captured_ns;
+            let mut push_span = |until_ns: u64, kind, what: &str| {
+                if until_ns > at_ns {
+                    spans.push(RequestSpan { kind, label: what.into(), from_ns: at_ns, until_ns });
+                    at_ns = until_ns;
+                }
+            };
+            match frame.received_ns {
+                Some(arrived_ns) => {
+                    // Sending and receiving are each rounded to a simulator tick.
+                    if arrived_ns > frame.captured_ns + one_way_ns + 2 * self.tick_ms * 1_000_000 {
+                        let what = "blocked until this packet or an earlier one was retransmitted";
+                        push_span(arrived_ns - one_way_ns, SpanKind::Lost, what);
+                    }
+                    push_span(arrived_ns, SpanKind::Distance, "to the viewer");
+                }
+                None => push_span(frame.captured_ns + one_way_ns, SpanKind::Lost, "lost in transit"),
+            }
+            if let Some(shown_ns) = frame.shown_ns {
+                push_span(shown_ns, SpanKind::Idle, "waits in the playout buffer");
+            }
+            RequestTimeline::new(
+                frame.captured_ns,
+                frame.shown_ns.or(frame.received_ns),
+                frame.shown_ns.is_some(),
+                spans,
+            )
+        };
+        let mut lives: Vec<RequestTimeline> =
+            log.frames.iter().flatten().filter(|frame| frame.captured_ns > 0).map(timeline).collect();
+        lives.sort_by_key(|timeline| timeline.at_ns);
+        lives
+    }
+
+    fn loss(&self) -> f64 {
+        self.loss_percent / 100.0
+    }
+
+    fn playout_delay_ms(&self, variant: &str) -> f64 {
+        if variant == TCP_BUFFERED { self.waiting_due_ms } else { self.due_ms }
+    }
+
+    fn frames(&self) -> u32 {
+        (1000.0 * self.stream_s / self.interval_ms).floor() as u32
+    }
+
+    fn ends_s(&self) -> f64 {
+        START_S + self.stream_s + DRAIN_S
+    }
+
+    /// Returns the time from sending a packet until its fast retransmit arrives.
+    fn fast_retransmit_ms(&self) -> f64 {
+        f64::from(DUPLICATE_ACKS) * self.interval_ms + 3.0 * self.latency_ms as f64
+    }
+
+    /// Returns the number of late frames, starting with one sent now, if none can arrive before `arrival_ms`.
+    fn late_frames(&self, arrival_ms: f64, due_ms: f64) -> f64 {
+        ((arrival_ms - due_ms) / self.interval_ms).ceil().max(0.0)
+    }
+
+    /// Returns the expected number of late frames per lost packet.
+    fn late_frames_per_loss(&self, due_ms: f64) -> f64 {
+        let (loss, retransmit_ms) = (self.loss(), self.fast_retransmit_ms());
+        let alone = self.late_frames(retransmit_ms, due_ms);
+        let timed_out = self.late_frames(retransmit_ms + RTO.as_millis() as f64, due_ms);
+        // A second packet that is lost before the fast retransmit is retransmitted after the first.
+        let wait_ms = f64::from(DUPLICATE_ACKS) * self.interval_ms + 2.0 * self.latency_ms as f64;
+        let together = (1..=(wait_ms / self.interval_ms) as u32).map(|second| {
+            let counts = second <= DUPLICATE_ACKS;
+            let first_ms = retransmit_ms + if counts { self.interval_ms } else { 0.0 };
+            let before = self.late_frames(first_ms, due_ms).min(f64::from(second));
+            before + (self.late_frames(first_ms + wait_ms, due_ms) - f64::from(second)).max(0.0) - 2.0 * alone
+        });
+        alone + loss * together.sum::<f64>() + loss * (timed_out - alone)
+    }
+}
+
+type Sim = components::LessonSim<TcpOrUdp, Log>;
+
+/// The times at which a frame was captured, received and shown.
+#[derive(Debug, Clone, Copy, Default)]
+struct Frame {
+    captured_ns: u64,
+    received_ns: Option<u64>,
+    shown_ns: Option<u64>,
+}
+
+#[derive(Default)]
+struct Log {
+    /// The frames, indexed by stream and then by sequence number.
+    frames: Vec<Vec<Frame>>,
+    bytes: u64,
+}
+
+impl LessonModel for TcpOrUdp {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let once_ms = self.latency_ms as f64 + self.interval_ms + 10.0;
+        let timed_out_ms = self.fast_retransmit_ms() + RTO.as_millis() as f64;
+        let frames = f64::from(self.streams) * f64::from(self.frames());
+        // Require about a thousand losses, so that sampling noise is small relative to the tolerance.
+        let min = (100.0 * 800.0 / frames).max(0.2);
+        vec![
+            ("interval_ms", ACK_DELAY.as_millis() as f64..=100.0),
+            // At higher rates, losses are rarely isolated.
+            ("loss_percent", min..=2.0),
+            ("due_ms", once_ms..=self.fast_retransmit_ms() - self.interval_ms),
+            ("waiting_due_ms", timed_out_ms + 200.0..=5000.0),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![("duplicate_acks", DUPLICATE_ACKS.into()), ("rto_s", RTO.as_secs_f64())]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let (relative, nothing) = (Relative(0.15), Absolute(0.5));
+        let late = self.loss_percent * self.late_frames_per_loss(self.due_ms);
+        let rationale = "p n: n = (3 I + 3 L - D) / I frames per lost packet, more if losses repeat or overlap";
+        claims.add(MISSING, TCP, (late, "%"), relative, rationale);
+        claims.add(LATE, TCP, (late, "%"), relative, "every missing frame is late, not lost");
+        claims.add(LOST, TCP, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
+        claims.add(
+            MISSING,
+            TCP_BUFFERED,
+            (0.0, "%"),
+            nothing,
+            "even a packet that is lost twice arrives before it is due",
+        );
+        claims.add(
+            LATE,
+            TCP_BUFFERED,
+            (0.0, "%"),
+            nothing,
+            "even a packet that is lost twice arrives before it is due",
+        );
+        claims.add(LOST, TCP_BUFFERED, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
+        claims.add(MISSING, DATAGRAMS, (self.loss_percent, "%"), relative, "p");
+        claims.add(LOST, DATAGRAMS, (self.loss_percent, "%"), relative, "p");
+        let both = self.loss() * self.loss_percent;
+        // Only about ten frames are affected, so the tolerance is wide.
+        let within = Absolute(3.0 * both);
+        claims.add(MISSING, DATAGRAMS_TWICE, (both, "%"), within, "p^2: both copies are lost");
+        claims.add(LOST, DATAGRAMS_TWICE, (both, "%"), within, "p^2: both copies are lost");
+        for variant in [DATAGRAMS, DATAGRAMS_TWICE] {
+            claims.add(LATE, variant, (0.0, "%"), Absolute(0.0), "no frame waits for another");
+        }
+        for variant in [TCP, TCP_BUFFERED, DATAGRAMS, DATAGRAMS_TWICE] {
+            let due = (self.playout_delay_ms(variant), "ms");
+            claims.add(PLAYOUT_DELAY, variant, due, Absolute(2.0), "D");
+        }
+        for (variant, bytes) in [(DATAGRAMS, 1.0), (DATAGRAMS_TWICE, 2.0)] {
+            claims.add(BYTES, variant, (bytes, "bytes"), Relative(0.05), "the number of copies of each frame");
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let begin = |kind| {
+            let at_ms = 1000.0 * START_S + stream.random_range(0.0..self.interval_ms);
+            RequestArrival { at_us: (1000.0 * at_ms) as u64, kind }
+        };
+        let mut load: Vec<RequestArrival> = (0..self.streams).map(begin).collect();
+        load.sort_by_key(|arrival| arrival.at_us);
+        load
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let kind = packet_loss(CAMERA, VIEWER, (10_000.0 * self.loss_percent).round() as u32);
+        vec![Fault { at_ms: (1000.0 * START_S) as u64, for_ms: None, kind, when: None }]
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let deployment = Sim::deploy(self, setup, self.tick_ms, self.ends_s(), self.latency_ms);
+        let sim = deployment.state.clone();
+        sim.log().frames = vec![vec![Frame::default(); self.frames() as usize]; self.streams as usize];
+        let observed =
+            deployment.host(VIEWER, Sim::viewer).host(CAMERA, Sim::camera).run(Sim::measure, Sim::evidence)?;
+        Ok(VariantResults { timelines: self.timelines(&sim.log()), ..observed })
+    }
+}
+
+impl Sim {
+    /// Starts the host's TCP stack, in the variants that use TCP.
+    fn start_stack(&self, host: &Host) -> Option<TcpHandle> {
+        let start = || TcpHandle::start(host, TcpSettings { no_delay: true, ..TcpSettings::default() });
+        matches!(self.variant, TCP | TCP_BUFFERED).then(|| start().expect("each process starts only one TCP stack"))
+    }
+
+    fn record_arrival(&self, host: &Host, stream: u32, number: usize) {
+        if let Some(frame) = self.log().frames[stream as usize].get_mut(number) {
+            frame.received_ns.get_or_insert(host.now_ns());
+        }
+    }
+
+    /// Returns the time at which a frame is captured. It is sent then, unless earlier frames are still waiting.
+    fn capture_time_ns(&self, stream: RequestArrival, number: u32) -> u64 {
+        stream.at_us * 1000 + (f64::from(number) * self.params.interval_ms * 1e6) as u64
+    }
+
+    /// Shows each frame of a stream when it is due, if it has arrived.
+    async fn show(self: Rc<Self>, host: Host, stream: RequestArrival) {
+        let due_ns = (self.params.playout_delay_ms(self.variant) * 1e6) as u64;
+        for number in 0..self.params.frames() {
+            let taken_ns = self.capture_time_ns(stream, number);
+            sleep_until(&host, taken_ns + due_ns).await;
+            let frame = &mut self.log().frames[stream.kind as usize][number as usize];
+            (frame.captured_ns, frame.shown_ns) = (taken_ns, frame.received_ns.map(|_| host.now_ns()));
+        }
+    }
+
+    async fn viewer(self: Rc<Self>, host: Host) {
+        let tcp = self.start_stack(&host);
+        for stream in &self.load {
+            host.spawn(self.clone().show(host.clone(), *stream));
+        }
+        for stream in 0..self.params.streams {
+            match tcp.clone() {
+                Some(tcp) => host.spawn(self.clone().receive_tcp(host.clone(), tcp, stream)),
+                None => host.spawn(self.clone().receive_datagrams(host.clone(), stream)),
+            };
+        }
+        std::future::pending().await
+    }
+
+    async fn receive_tcp(self: Rc<Self>, host: Host, tcp: TcpHandle, stream: u32) {
+        let connection = tcp.listen(PORT + stream as u16).accept().await;
+        let mut bytes = 0;
+        while let Ok(more) = connection.read().await {
+            if more.is_empty() {
+                return;
+            }
+            let before = bytes / FRAME_BYTES;
+            bytes += more.len();
+            (before..bytes / FRAME_BYTES).for_each(|number| self.record_arrival(&host, stream, number));
+        }
+    }
+
+    async fn receive_datagrams(self: Rc<Self>, host: Host, stream: u32) {
+        let socket = host.bind_datagram_socket(Some(PORT + stream as u16)).expect("the stream's port is free");
+        loop {
+            let datagram = socket.receive().await;
+            for frame in datagram.bytes.chunks_exact(FRAME_BYTES) {
+                let number = frame[..SEQUENCE_BYTES].try_into().map_or(0, u32::from_be_bytes);
+                self.record_arrival(&host, stream, number as usize);
+            }
+        }
+    }
+
+    async fn camera(self: Rc<Self>, host: Host) {
+        let tcp = self.start_stack(&host);
+        // Open all connections concurrently, before packet loss starts.
+        let opening: Vec<_> = (0..self.params.streams as u16)
+            .map(|stream| {
+                let (tcp, task_host) = (tcp.clone(), host.clone());
+                host.spawn(async move {
+                    let connection = tcp?.connect(host_id(&task_host, VIEWER), PORT + stream).await;
+                    Some(Rc::new(connection.expect("the viewer is listening and there is no loss yet")))
+                })
+            })
+            .collect();
+        let mut connections = Vec::new();
+        for opened in opening {
+            connections.push(opened.await.expect("the connect task does not panic"));
+        }
+        let send =
+            |stream: RequestArrival| self.clone().send(host.clone(), stream, connections[stream.kind as usize].clone());
+        self.spawn_each(&host, send).await;
+    }
+
+    /// Sends the frames of a stream over its connection, or as datagrams if it has none.
+    async fn send(self: Rc<Self>, host: Host, stream: RequestArrival, connection: Option<Rc<TcpStream>>) {
+        let socket = host.bind_datagram_socket(None).expect("an ephemeral port is free");
+        for number in 0..self.params.frames() {
+            sleep_until(&host, self.capture_time_ns(stream, number)).await;
+            let bytes = self.frame(number);
+            match &connection {
+                Some(connection) => connection.write(&bytes).await.expect("the connection stays open"),
+                None => socket.send(&bytes, (host_id(&host, VIEWER), PORT + stream.kind as u16)),
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Returns the payload for a frame.
+    fn frame(&self, number: u32) -> Vec<u8> {
+        let previous = (self.variant == DATAGRAMS_TWICE && number > 0).then(|| number - 1);
+        let mut bytes = Vec::new();
+        for number in [number].into_iter().chain(previous) {
+            bytes.extend(number.to_be_bytes());
+            bytes.resize(bytes.len() + FRAME_BYTES - SEQUENCE_BYTES, 0);
+        }
+        self.log().bytes += bytes.len() as u64;
+        bytes
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let log = self.log();
+        let frames: Vec<&Frame> = log.frames.iter().flatten().filter(|frame| frame.captured_ns > 0).collect();
+        let shown: Vec<u64> = frames.iter().filter_map(|frame| Some(frame.shown_ns? - frame.captured_ns)).collect();
+        let never = frames.iter().filter(|frame| frame.received_ns.is_none()).count();
+        let missing = frames.len() - shown.len();
+        vec![
+            Measurement::new(MISSING, percent(missing, frames.len())),
+            Measurement::new(LATE, percent(missing - never, frames.len())),
+            Measurement::new(LOST, percent(never, frames.len())),
+            Measurement::new(PLAYOUT_DELAY, mean(shown) / 1e6),
+            Measurement::new(BYTES, log.bytes as f64 / (frames.len() * FRAME_BYTES) as f64),
+        ]
+    }
+
+    /// Builds a table of the player's statistics.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let (p, log) = (&self.params, self.log());
+        let header = ["second", "frames sent", "shown", "late", "lost", "median ms", "p99 ms"];
+        let mut table = EvidenceTable::new("player statistics and frame delays", &header);
+        let length_ns = (p.stream_s * 1e9) as u64 / u64::from(PERIODS);
+        for period in 0..u64::from(PERIODS) {
+            let from_ns = (START_S * 1e9) as u64 + period * length_ns;
+            let is_in_period = |frame: &&Frame| (from_ns..from_ns + length_ns).contains(&frame.captured_ns);
+            let frames: Vec<&Frame> = log.frames.iter().flatten().filter(is_in_period).collect();
+            let delays: Vec<u64> =
+                frames.iter().filter_map(|frame| Some(frame.received_ns? - frame.captured_ns)).collect();
+            let (sent, received, shown) =
+                (frames.len(), delays.len(), frames.iter().filter(|frame| frame.shown_ns.is_some()).count());
+            let [median, high] = [0.5, 0.99].map(|quantile| percentile_ms(delays.clone(), quantile));
+            table.push_cells(&[
+                &(from_ns / 1_000_000_000),
+                &sent,
+                &shown,
+                &(received - shown),
+                &(sent - received),
+                &median,
+                &high,
+            ]);
+        }
+        vec![table]
+    }
+}

@@ -1,0 +1,524 @@
+//! The `tcp-states` lesson: the ways in which a TCP connection fails, shown as state transitions and as the errors that
+//! the application sees.
+//!
+//! A reachable peer reports a failure immediately: a refusal or a reset takes one round trip. An unreachable peer
+//! reports nothing, so the kernel retransmits with exponential backoff, and r + 1 unanswered transmissions take
+//! (2^(r+1) - 1) RTO. An idle connection sends nothing, so it detects a crashed peer only through keep-alive probes.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components;
+use super::evidence::{EvidenceTable, percent, seconds};
+use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::request_tracing::{self, CallGuard};
+use super::simulation::{blackhole, host_id, sleep_until, timed_fault, with_timeout, workload_rng};
+use super::tcp_log::{TcpLogs, find_endpoints, timeline};
+use crate::tcp::events::{TcpError, TcpEvent, TcpLogEntry};
+use crate::tcp::{RTO, State, TcpHandle, TcpSettings, TcpStream};
+use rand::RngExt;
+use schism::fault::kinds::PowerLoss;
+use schism::fault::model::{Fault, Target};
+use schism::host::Host;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+const KERNEL_ONLY: &str = "kernel-only";
+const KEEP_ALIVE: &str = "keep-alive";
+const DEADLINE: &str = "deadline";
+
+const REFUSED: &str = "time to `refused`";
+const RESET: &str = "time to `reset`";
+const LOST_SYN: &str = "time to connect, one SYN lost";
+const CONNECT_TIMEOUT: &str = "time to fail, SYNs unanswered";
+const SYNS_SENT: &str = "SYNs sent before failing";
+const REQUEST_TIMEOUT: &str = "time to fail, request unanswered";
+const SHORT_PARTITION: &str = "time to result, short partition";
+const IDLE_POWER_LOSS: &str = "time to detect power loss, idle";
+const IDLE_PARTITION: &str = "time to detect partition, idle";
+const DEAD_IDLE_HELD: &str = "dead idle connections held";
+const IDLE_SURVIVES_PARTITION: &str = "idle connections that survive a partition";
+const HEALTHY_IDLE_KEPT: &str = "healthy idle connections kept";
+const SEGMENTS: &str = "packets per exchange";
+const TIME_WAIT: &str = "time in TIME-WAIT";
+
+/// The time at which the idle connections are opened, in seconds.
+const OPENED_S: f64 = 0.5;
+/// The time of the refused connection, the reset connection and the normal exchange.
+const QUIET_S: f64 = 1.0;
+/// The start and length of the brief partition of the remote host.
+const BRIEF_S: f64 = 2.0;
+const BRIEF_FOR_S: f64 = 0.5;
+/// The time of the power loss.
+const POWER_S: f64 = 3.2;
+/// The start of the long partition.
+const LONG_PARTITION_AT_S: f64 = 5.0;
+/// The maximum delay between the start of a partition and the first segment sent into it.
+const MAX_SEND_DELAY_S: f64 = 0.05;
+/// The time by which a connection is opened ahead of the partition that it will send into.
+const OPEN_AHEAD_S: f64 = 0.8;
+/// The gap between the end of the long partition and the start of the short one.
+const PARTITION_GAP_S: f64 = 2.0;
+
+const HEALTHY_HOST: &str = "shop";
+const PARTITIONED_HOST: &str = "branch";
+const POWER_LOSS_HOST: &str = "depot";
+const PORT: u16 = 80;
+
+/// The lesson's parameters, documented with their symbols in `lessons/tcp-states.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TcpStates {
+    syn_retries: u32,
+    retries: u32,
+    probe_interval_s: f64,
+    probes: u32,
+    timeout_s: f64,
+    time_wait_s: f64,
+    power_off_s: f64,
+    short_partition_s: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+/// One connection that the client makes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Episode {
+    IdleHealthy,
+    IdlePartitioned,
+    IdlePowerLoss,
+    Refused,
+    Exchange,
+    Reset,
+    LostSyn,
+    UnansweredSyn,
+    UnansweredRequest,
+    ShortPartition,
+}
+
+const EPISODES: [(Episode, &str, &str); 10] = [
+    (Episode::IdleHealthy, HEALTHY_HOST, "waits for a message from the shop"),
+    (Episode::IdlePartitioned, PARTITIONED_HOST, "waits for a message from the branch"),
+    (Episode::IdlePowerLoss, POWER_LOSS_HOST, "waits for a message from the depot"),
+    (Episode::Refused, HEALTHY_HOST, "connects to a closed port"),
+    (Episode::Exchange, HEALTHY_HOST, "sends a request to the shop and closes"),
+    (Episode::Reset, HEALTHY_HOST, "sends a request to a server that aborts"),
+    (Episode::LostSyn, PARTITIONED_HOST, "connects to the branch, first partition"),
+    (Episode::UnansweredSyn, PARTITIONED_HOST, "connects to the branch, second partition"),
+    (Episode::UnansweredRequest, PARTITIONED_HOST, "sends to the branch, second partition"),
+    (Episode::ShortPartition, PARTITIONED_HOST, "sends to the branch, third partition"),
+];
+
+/// Returns the number of transmissions within `span_s`, including the first.
+fn transmissions(span_s: f64) -> u32 {
+    (0..).take_while(|tries| retransmission_s(*tries) <= span_s).count() as u32
+}
+
+/// Returns the time of the `n`-th retransmission, in seconds after the first transmission.
+fn retransmission_s(n: u32) -> f64 {
+    RTO.as_secs_f64() * (2.0_f64.powi(n as i32) - 1.0)
+}
+
+/// The result that an application reports when its deadline expires.
+const DEADLINE_EXCEEDED: &str = "deadline exceeded";
+
+impl TcpStates {
+    fn round_trip_s(&self) -> f64 {
+        2.0 * self.latency_ms as f64 / 1000.0
+    }
+
+    fn round_trip_ns(&self) -> u64 {
+        2 * self.latency_ms * 1_000_000
+    }
+
+    fn long_partition_s(&self) -> f64 {
+        let probed_s = f64::from(self.probes + 2) * self.probe_interval_s;
+        retransmission_s(self.syn_retries + 1).max(retransmission_s(self.retries + 1)).max(probed_s).max(self.timeout_s)
+            + 1.0
+    }
+
+    fn short_s(&self) -> f64 {
+        LONG_PARTITION_AT_S + self.long_partition_s() + PARTITION_GAP_S
+    }
+
+    fn duration_s(&self) -> f64 {
+        let time_wait_end_s = QUIET_S + self.time_wait_s;
+        time_wait_end_s.max(self.short_s() + retransmission_s(self.retries + 1)).max(POWER_S + self.power_off_s) + 2.0
+    }
+
+    /// Returns the response time of a request sent into the short partition, or `None` if a retransmission is too close
+    /// to the partition's end to predict it.
+    fn short_partition_latency_s(&self) -> Option<f64> {
+        let retry =
+            (1..=self.retries).find(|retry| retransmission_s(*retry) > self.short_partition_s - MAX_SEND_DELAY_S)?;
+        (retransmission_s(retry) > self.short_partition_s + MAX_SEND_DELAY_S)
+            .then(|| retransmission_s(retry) + self.round_trip_s())
+    }
+
+    /// Returns the minimum time from the last received segment until keep-alive aborts the connection.
+    fn keep_alive_timeout_s(&self) -> f64 {
+        f64::from(self.probes + 1) * self.probe_interval_s
+    }
+
+    /// Returns the time at which keep-alive reports an error on an idle connection whose peer is unreachable from
+    /// `lost_s` to `reconnect_s`.
+    fn keep_alive_error_s(&self, lost_s: f64, back_s: f64) -> f64 {
+        let mut probe_s = OPENED_S + self.round_trip_s() + self.probe_interval_s;
+        while probe_s < lost_s {
+            probe_s += self.round_trip_s() + self.probe_interval_s;
+        }
+        for _ in 0..self.probes {
+            if probe_s > back_s {
+                return probe_s + self.round_trip_s();
+            }
+            probe_s += self.probe_interval_s;
+        }
+        probe_s
+    }
+
+    fn settings(&self, variant: &str) -> TcpSettings {
+        let every = Duration::from_secs_f64(self.probe_interval_s);
+        TcpSettings {
+            syn_retries: self.syn_retries,
+            retries: self.retries,
+            time_wait: Duration::from_secs_f64(self.time_wait_s),
+            keep_alive: (variant == KEEP_ALIVE).then_some((every, self.probes)),
+            is_logged: true,
+            ..TcpSettings::default()
+        }
+    }
+}
+
+type Sim = components::LessonSim<TcpStates, Log>;
+
+/// The result of an episode, as the application sees it.
+#[derive(Debug, Clone, PartialEq)]
+struct EpisodeResult {
+    started_ns: u64,
+    ended_ns: u64,
+    message: String,
+}
+
+#[derive(Default)]
+struct Log {
+    results: BTreeMap<Episode, EpisodeResult>,
+    /// The connection ID of each episode.
+    ids: BTreeMap<Episode, u64>,
+    stacks: TcpLogs,
+}
+
+impl LessonModel for TcpStates {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let max_wait_s = |retries: u32| retransmission_s(retries.min(20));
+        vec![
+            // The deadline must exceed the time to connect with one lost SYN, and be below the kernel's timeout.
+            (
+                "timeout_s",
+                1.5..=max_wait_s(self.syn_retries.saturating_add(1)).min(max_wait_s(self.retries.saturating_add(1)))
+                    - 0.5,
+            ),
+            ("short_partition_s", 0.5..=max_wait_s(self.retries) - 0.5),
+            ("tick_ms", 1.0..=self.latency_ms.min(5) as f64),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![
+            ("rto_s", RTO.as_secs_f64()),
+            ("brief_for_s", BRIEF_FOR_S),
+            ("brief_s", BRIEF_S),
+            ("long_partition_s", self.long_partition_s()),
+            ("partition_s", LONG_PARTITION_AT_S),
+            ("short_s", self.short_s()),
+            ("power_s", POWER_S),
+        ]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let mut predict = |claim, variant, value, rationale: &str| {
+            let tolerance = if value == (0.0, "%") { Absolute(1.0) } else { Relative(0.05) };
+            claims.add(claim, variant, value, tolerance, rationale);
+        };
+        let round_trip_ms = 1000.0 * self.round_trip_s();
+        for variant in [KERNEL_ONLY, KEEP_ALIVE, DEADLINE] {
+            let has_deadline = variant == DEADLINE;
+            predict(REFUSED, variant, (round_trip_ms, "ms"), "one round trip: the peer responds");
+            predict(RESET, variant, (round_trip_ms, "ms"), "one round trip: the peer responds");
+            let lost_ms = 1000.0 * retransmission_s(1) + round_trip_ms;
+            predict(LOST_SYN, variant, (lost_ms, "ms"), "one retransmission timeout plus a round trip");
+            let (syn_s, request_s) = match has_deadline {
+                false => (retransmission_s(self.syn_retries + 1), retransmission_s(self.retries + 1)),
+                true => (self.timeout_s, self.timeout_s),
+            };
+            let rationale = match has_deadline {
+                true => "the application's deadline",
+                false => "the sum of the retransmission timeouts, each twice the previous one",
+            };
+            predict(CONNECT_TIMEOUT, variant, (syn_s, "s"), rationale);
+            predict(REQUEST_TIMEOUT, variant, (request_s, "s"), rationale);
+            let syns = if has_deadline { transmissions(self.timeout_s) } else { self.syn_retries + 1 };
+            // Predict nothing if the deadline coincides with a retransmission.
+            if !has_deadline || transmissions(self.timeout_s - 0.05) == transmissions(self.timeout_s + 0.05) {
+                predict(
+                    SYNS_SENT,
+                    variant,
+                    (f64::from(syns), "SYNs"),
+                    "one initially, and one per retransmission timeout",
+                );
+            }
+            // The peer sends probes too, and must not abort before the partition heals.
+            let survives = variant != KEEP_ALIVE
+                || self.keep_alive_timeout_s() > self.short_partition_s + OPEN_AHEAD_S + MAX_SEND_DELAY_S;
+            if let Some(answered_s) = self.short_partition_latency_s().filter(|_| survives) {
+                let short_s = if has_deadline { answered_s.min(self.timeout_s) } else { answered_s };
+                predict(
+                    SHORT_PARTITION,
+                    variant,
+                    (short_s, "s"),
+                    "the first retransmission after the partition heals, or the application's deadline",
+                );
+            }
+            let (held, through, kept) = match variant {
+                KERNEL_ONLY => (100.0, 100.0, 100.0),
+                KEEP_ALIVE => (0.0, 0.0, 100.0),
+                _ => (0.0, 0.0, 0.0),
+            };
+            predict(DEAD_IDLE_HELD, variant, (held, "%"), "only a probe or a deadline detects a crashed peer");
+            predict(
+                IDLE_SURVIVES_PARTITION,
+                variant,
+                (through, "%"),
+                "a connection that sends nothing does not notice a partition",
+            );
+            predict(HEALTHY_IDLE_KEPT, variant, (kept, "%"), "a deadline cannot tell an idle peer from a crashed one");
+            predict(SEGMENTS, variant, (9.0, "packets"), "three to open, two for data, four to close");
+            predict(TIME_WAIT, variant, (self.time_wait_s, "s"), "the side that closes first enters TIME-WAIT");
+        }
+        let rationale = "n consecutive probes go unanswered, or one is answered with a reset";
+        let back_s = self.keep_alive_error_s(POWER_S, POWER_S + self.power_off_s) - POWER_S;
+        predict(IDLE_POWER_LOSS, KEEP_ALIVE, (back_s, "s"), rationale);
+        let partition_s = self.keep_alive_error_s(LONG_PARTITION_AT_S, f64::INFINITY) - LONG_PARTITION_AT_S;
+        predict(IDLE_PARTITION, KEEP_ALIVE, (partition_s, "s"), rationale);
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let start_s = |episode| match episode {
+            Episode::IdleHealthy | Episode::IdlePartitioned | Episode::IdlePowerLoss => OPENED_S,
+            Episode::Refused | Episode::Exchange | Episode::Reset => QUIET_S,
+            Episode::LostSyn => BRIEF_S,
+            Episode::UnansweredSyn => LONG_PARTITION_AT_S,
+            Episode::UnansweredRequest => LONG_PARTITION_AT_S - OPEN_AHEAD_S,
+            Episode::ShortPartition => self.short_s() - OPEN_AHEAD_S,
+        };
+        let mut load: Vec<RequestArrival> = (0..)
+            .zip(EPISODES)
+            .map(|(kind, (episode, ..))| {
+                let at_s = start_s(episode) + stream.random_range(0.005..MAX_SEND_DELAY_S);
+                RequestArrival { at_us: (at_s * 1e6) as u64, kind }
+            })
+            .collect();
+        load.sort_by_key(|arrival| (arrival.at_us, arrival.kind));
+        load
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let partition = |at_s, for_s| timed_fault(at_s, for_s, blackhole(PARTITIONED_HOST));
+        let power_loss =
+            PowerLoss { target: Target(POWER_LOSS_HOST.into()), torn: false, at_operation: None, from_seek: false };
+        vec![
+            partition(BRIEF_S, BRIEF_FOR_S),
+            timed_fault(POWER_S, self.power_off_s, power_loss.into()),
+            partition(LONG_PARTITION_AT_S, self.long_partition_s()),
+            partition(self.short_s(), self.short_partition_s),
+        ]
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        Sim::deploy(self, setup, self.tick_ms, self.duration_s(), self.latency_ms)
+            .host(HEALTHY_HOST, Sim::server)
+            .host(PARTITIONED_HOST, Sim::server)
+            .host(POWER_LOSS_HOST, Sim::server)
+            .host("client", Sim::client)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+impl Sim {
+    /// Starts a host's TCP stack and saves its log at the end of the run.
+    fn start_stack(self: &Rc<Self>, host: &Host) -> TcpHandle {
+        let tcp =
+            TcpHandle::start(host, self.params.settings(self.variant)).expect("each process starts only one TCP stack");
+        let (task_host, sim, task_tcp) = (host.clone(), self.clone(), tcp.clone());
+        let end_ns = ((self.params.duration_s() - 0.5) * 1e9) as u64;
+        host.spawn(async move {
+            sleep_until(&task_host, end_ns).await;
+            let entries = task_tcp.with_stack(|stack, _| stack.log().to_vec());
+            sim.log().stacks.insert(task_host.name().to_string(), entries);
+        });
+        tcp
+    }
+
+    async fn server(self: Rc<Self>, host: Host) {
+        let listener = self.start_stack(&host).listen(PORT);
+        loop {
+            let stream = listener.accept().await;
+            host.spawn(async move {
+                loop {
+                    match stream.read().await {
+                        Ok(bytes) if bytes == b"leave" => return stream.abort(),
+                        Ok(bytes) if !bytes.is_empty() => {
+                            if stream.write(b"answer").await.is_err() {
+                                return;
+                            }
+                        }
+                        _ => return,
+                    }
+                }
+            });
+        }
+    }
+
+    async fn client(self: Rc<Self>, host: Host) {
+        let tcp = self.start_stack(&host);
+        self.offer(host, async move |sim, host, number| sim.run_episode(host, &tcp, number).await).await;
+    }
+
+    async fn run_episode(&self, host: &Host, tcp: &TcpHandle, number: usize) -> bool {
+        let (episode, target, _) = EPISODES[self.load[number].kind as usize];
+        let port = if episode == Episode::Refused { PORT + 1 } else { PORT };
+        let stream = tcp.start_connect(host_id(host, target), port).expect("an ephemeral port is free");
+        self.log().ids.insert(episode, stream.id());
+        let mut started_ns = host.now_ns();
+        let handshake =
+            CallGuard::begin(host, None, &format!("SYN sent: connecting to {target}"), self.params.round_trip_ns());
+        let mut message =
+            self.wait(stream.established()).await.map_or_else(|result| result, |()| "connected".to_string());
+        // A reset also counts as a response.
+        if message == "connected" || message == TcpError::Refused.to_string() {
+            handshake.complete();
+        } else {
+            drop(handshake);
+        }
+        if message == "connected" && episode != Episode::LostSyn {
+            if matches!(episode, Episode::UnansweredRequest | Episode::ShortPartition) {
+                request_tracing::begin_span(host, SpanKind::Idle, "established: the application is idle");
+                sleep_until(host, started_ns + (OPEN_AHEAD_S * 1e9) as u64).await;
+            }
+            // If there is a request, measure from the time that it is sent.
+            started_ns = host.now_ns();
+            message = match episode {
+                Episode::IdleHealthy | Episode::IdlePartitioned | Episode::IdlePowerLoss => {
+                    request_tracing::begin_span(host, SpanKind::Idle, "established: the application waits for data");
+                    self.read(&stream).await
+                }
+                Episode::Reset => self.send_request(host, &stream, b"leave").await,
+                _ => self.send_request(host, &stream, b"question").await,
+            };
+        }
+        request_tracing::annotate(host, SpanKind::Processing, &format!("the application sees: {message}"));
+        let served = message == "connected" || message == "answer";
+        let result = EpisodeResult { started_ns, ended_ns: host.now_ns(), message };
+        self.log().results.insert(episode, result);
+        served
+    }
+
+    /// Awaits `operation`, subject to the variant's deadline. The error is the message that the application sees.
+    async fn wait<T, E: std::fmt::Display>(&self, operation: impl Future<Output = Result<T, E>>) -> Result<T, String> {
+        let limit = if self.variant == DEADLINE { self.params.timeout_s } else { f64::from(u32::MAX) };
+        with_timeout(limit, operation).await.ok_or(DEADLINE_EXCEEDED)?.map_err(|failure| failure.to_string())
+    }
+
+    async fn read(&self, stream: &TcpStream) -> String {
+        match self.wait(stream.read()).await {
+            Ok(bytes) if bytes.is_empty() => "end of stream".into(),
+            Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+            Err(message) => message,
+        }
+    }
+
+    async fn send_request(&self, host: &Host, stream: &TcpStream, request: &[u8]) -> String {
+        let call = CallGuard::begin(host, None, "established: request and response", self.params.round_trip_ns());
+        if let Err(failure) = stream.write(request).await {
+            return failure.to_string();
+        }
+        let result = self.read(stream).await;
+        // Any result other than a timeout came from the peer.
+        if result != TcpError::TimedOut.to_string() && result != DEADLINE_EXCEEDED {
+            call.complete();
+        }
+        result
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let log = self.log();
+        // NaN if the application saw a different result, or none.
+        let after_s = |episode, expected: &[&str]| {
+            let result = log.results.get(&episode).filter(|result| expected.contains(&result.message.as_str()));
+            result.map_or(f64::NAN, |result| (result.ended_ns - result.started_ns) as f64 / 1e9)
+        };
+        let at_s = |episode| log.results.get(&episode).map_or(f64::NAN, |result| result.ended_ns as f64 / 1e9);
+        let held = |episode| percent(usize::from(!log.results.contains_key(&episode)), 1);
+        let timed_out: &[&str] = &["connection timed out", DEADLINE_EXCEEDED];
+        let client_log = log.stacks.get("client").into_iter().flatten();
+        let entries_of = |episode| {
+            let id = log.ids.get(&episode).copied();
+            client_log.clone().filter(move |entry| Some(entry.id) == id)
+        };
+        let syns = entries_of(Episode::UnansweredSyn)
+            .filter(|entry| matches!(entry.event, TcpEvent::Sent(segment) if segment.syn))
+            .count();
+        let is_segment = |entry: &&TcpLogEntry| matches!(entry.event, TcpEvent::Sent(_) | TcpEvent::Received(_));
+        let became = |state| entries_of(Episode::Exchange).find(|entry| entry.event == TcpEvent::StateChanged(state));
+        let time_wait_ns = became(State::TimeWait).zip(became(State::Closed)).map(|(from, to)| to.at_ns - from.at_ns);
+        vec![
+            Measurement::new(REFUSED, 1000.0 * after_s(Episode::Refused, &["connection refused"])),
+            Measurement::new(RESET, 1000.0 * after_s(Episode::Reset, &["connection reset by peer"])),
+            Measurement::new(LOST_SYN, 1000.0 * after_s(Episode::LostSyn, &["connected"])),
+            Measurement::new(CONNECT_TIMEOUT, after_s(Episode::UnansweredSyn, timed_out)),
+            Measurement::new(SYNS_SENT, syns as f64),
+            Measurement::new(REQUEST_TIMEOUT, after_s(Episode::UnansweredRequest, timed_out)),
+            Measurement::new(SHORT_PARTITION, after_s(Episode::ShortPartition, &["answer", DEADLINE_EXCEEDED])),
+            Measurement::new(IDLE_POWER_LOSS, at_s(Episode::IdlePowerLoss) - POWER_S),
+            Measurement::new(IDLE_PARTITION, at_s(Episode::IdlePartitioned) - LONG_PARTITION_AT_S),
+            Measurement::new(DEAD_IDLE_HELD, held(Episode::IdlePowerLoss)),
+            Measurement::new(IDLE_SURVIVES_PARTITION, held(Episode::IdlePartitioned)),
+            Measurement::new(HEALTHY_IDLE_KEPT, held(Episode::IdleHealthy)),
+            Measurement::new(SEGMENTS, entries_of(Episode::Exchange).filter(is_segment).count() as f64),
+            Measurement::new(TIME_WAIT, seconds(time_wait_ns)),
+        ]
+    }
+
+    /// Builds tables of the results that applications see and of the segments on the wire. The values that the
+    /// questions ask for are omitted.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let log = self.log();
+        let mut results =
+            EvidenceTable::new("results seen by the client's applications", &["application", "result", "after s"]);
+        for (episode, _, action) in EPISODES {
+            let (message, after) = match log.results.get(&episode) {
+                Some(results) => {
+                    (results.message.clone(), format!("{:.2}", (results.ended_ns - results.started_ns) as f64 / 1e9))
+                }
+                None => ("none".into(), "-".into()),
+            };
+            results.push_row([action.to_string(), message, after]);
+        }
+        let timeline_of = |episode, title: &str| {
+            log.ids.get(&episode).map(|id| timeline(title, &log.stacks, &find_endpoints(&log.stacks, "client", *id)))
+        };
+        let mut tables = vec![results];
+        tables.extend(timeline_of(Episode::Exchange, "a normal connection, at both ends"));
+        tables.extend(timeline_of(Episode::Reset, "an aborted connection"));
+        tables.extend(timeline_of(Episode::LostSyn, "a lost SYN"));
+        if self.variant != DEADLINE {
+            tables.extend(timeline_of(Episode::UnansweredSyn, "SYNs sent into a partition"));
+            tables.extend(timeline_of(Episode::UnansweredRequest, "a request sent into a partition"));
+            tables.extend(timeline_of(Episode::IdlePowerLoss, "an idle connection whose peer loses power"));
+        }
+        tables
+    }
+}

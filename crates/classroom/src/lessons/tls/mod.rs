@@ -1,0 +1,406 @@
+//! TLS 1.3 using rustls over simulated byte streams: the certificate, client and server configurations, session
+//! tickets, and passive inspection of handshakes.
+//!
+//! `provider` supplies rustls's cryptography, with all randomness taken from the simulated hosts. `quic` adds QUIC
+//! packet protection.
+//!
+//! Both ends use the simulated clock. The certificate is generated once, from a fixed key.
+
+mod provider;
+mod quic;
+
+use aes_gcm::aead::Aead;
+use aes_gcm::{Aes128Gcm, KeyInit};
+use provider::{PrivateKey, provider};
+use rcgen::{CertificateParams, KeyIdMethod, PublicKeyData, SerialNumber, SignatureAlgorithm};
+use rustls::client::Resumption;
+use rustls::crypto::cipher::AeadKey;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::{NoServerSessionStorage, ProducesTickets};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::time_provider::TimeProvider;
+use rustls::{ClientConfig, HandshakeKind, RootCertStore, ServerConfig, ServerConnection};
+use schism::host::task;
+use std::future::Future;
+use std::io::{self, Write};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+
+/// The server name in the certificate.
+pub(crate) const SERVER_NAME: &str = "shop.example";
+/// The Unix time at which every run starts. It is within the certificate's validity period.
+const START_TIME: Duration = Duration::from_secs(1_700_000_000);
+/// The lifetime of a ticket in seconds, which is the maximum that TLS 1.3 allows (RFC 8446, section 4.6.1).
+const TICKET_LIFETIME_S: u32 = 604_800;
+/// The length of a ticket's nonce in bytes.
+const NONCE_LEN: usize = 12;
+/// The length of an AES-GCM authentication tag in bytes.
+const TAG_LEN: usize = 16;
+
+/// Creates a cipher from a key that rustls derived.
+fn cipher(key: &AeadKey) -> Aes128Gcm {
+    Aes128Gcm::new_from_slice(key.as_ref()).expect("rustls derives keys of the requested length")
+}
+
+/// A time provider that reads the simulated clock.
+#[derive(Debug)]
+struct SimulatedClock;
+
+impl TimeProvider for SimulatedClock {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(UnixTime::since_unix_epoch(START_TIME + Duration::from_nanos(task::current_host().now_ns())))
+    }
+}
+
+/// The key that self-signs the certificate.
+struct Issuer {
+    key: ed25519_dalek::SigningKey,
+    public: [u8; 32],
+}
+
+impl PublicKeyData for Issuer {
+    fn der_bytes(&self) -> &[u8] {
+        &self.public
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        &rcgen::PKCS_ED25519
+    }
+}
+
+impl rcgen::SigningKey for Issuer {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        Ok(ed25519_dalek::Signer::sign(&self.key, message).to_bytes().to_vec())
+    }
+}
+
+/// The certificate and private key that all servers use.
+static CERTIFIED: LazyLock<(CertificateDer<'static>, PrivateKey)> = LazyLock::new(|| {
+    let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
+    let issuer = Issuer { public: key.verifying_key().to_bytes(), key: key.clone() };
+    let mut params = CertificateParams::new([SERVER_NAME.to_string()]).expect("the server name is a valid DNS name");
+    params.serial_number = Some(SerialNumber::from(1));
+    params.key_identifier_method = KeyIdMethod::PreSpecified(vec![1]);
+    let certificate = params.self_signed(&issuer).expect("Ed25519 signing cannot fail");
+    (certificate.der().clone(), PrivateKey(key))
+});
+
+/// A session ticket key. Servers that share one can resume each other's sessions.
+#[derive(Debug)]
+pub(crate) struct TicketKey {
+    key: [u8; 16],
+    issued: AtomicU64,
+}
+
+impl TicketKey {
+    /// Creates a ticket key from the given key material.
+    pub(crate) fn new(key: u128) -> Arc<TicketKey> {
+        Arc::new(TicketKey { key: key.to_le_bytes(), issued: AtomicU64::new(0) })
+    }
+
+    fn cipher(&self) -> Aes128Gcm {
+        Aes128Gcm::new(&self.key.into())
+    }
+}
+
+impl ProducesTickets for TicketKey {
+    fn enabled(&self) -> bool {
+        true
+    }
+
+    fn lifetime(&self) -> u32 {
+        TICKET_LIFETIME_S
+    }
+
+    fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
+        let mut nonce = [0; NONCE_LEN];
+        nonce[..8].copy_from_slice(&self.issued.fetch_add(1, Ordering::Relaxed).to_le_bytes());
+        let sealed = self.cipher().encrypt(&nonce.into(), plain).ok()?;
+        Some([nonce.as_slice(), &sealed].concat())
+    }
+
+    fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, sealed) = ticket.split_first_chunk::<NONCE_LEN>()?;
+        self.cipher().decrypt(nonce.into(), sealed).ok()
+    }
+}
+
+/// Returns a server configuration that resumes sessions if `tickets` is given. The caller may set `alpn_protocols`.
+pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
+    let (certificate, key) = &*CERTIFIED;
+    let certified = CertifiedKey::new(vec![certificate.clone()], Arc::new(key.clone()));
+    let builder = ServerConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
+    let versions = builder.with_protocol_versions(&[&rustls::version::TLS13]).expect("the provider supports TLS 1.3");
+    let mut config = versions.with_no_client_auth().with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    match tickets {
+        Some(tickets) => {
+            config.ticketer = tickets;
+            config.send_tls13_tickets = 1;
+        }
+        None => config.send_tls13_tickets = 0,
+    }
+    config
+}
+
+/// Returns a client configuration that trusts the certificate and, if `resumes` is set, caches one session.
+pub(crate) fn client_config(resumes: bool) -> ClientConfig {
+    let mut roots = RootCertStore::empty();
+    roots.add(CERTIFIED.0.clone()).expect("the certificate is a valid trust anchor");
+    let builder = ClientConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
+    let versions = builder.with_protocol_versions(&[&rustls::version::TLS13]).expect("the provider supports TLS 1.3");
+    let mut config = versions.with_root_certificates(roots).with_no_client_auth();
+    config.resumption = if resumes { Resumption::in_memory_sessions(1) } else { Resumption::disabled() };
+    config
+}
+
+/// Returns the server name that clients connect to.
+pub(crate) fn server_name() -> ServerName<'static> {
+    ServerName::try_from(SERVER_NAME).expect("the server name is a valid DNS name")
+}
+
+/// Performs the server side of a handshake.
+///
+/// `work` is awaited between the `ClientHello` and the response, and receives whether the session is resumed. It models
+/// the CPU cost, because the real cryptography takes no simulated time.
+///
+/// # Errors
+/// Returns an error if the connection closes first or the client violates the protocol.
+pub(crate) async fn accept<S, F>(
+    stream: &mut S,
+    config: Arc<ServerConfig>,
+    work: impl FnOnce(bool) -> F,
+) -> io::Result<ServerConnection>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+    F: Future<Output = ()>,
+{
+    let mut connection = ServerConnection::new(config).map_err(io::Error::other)?;
+    let mut work = Some(work);
+    let mut buffer = [0; 4096];
+    while connection.is_handshaking() {
+        let length = stream.read(&mut buffer).await?;
+        if length == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let mut rest = &buffer[..length];
+        while !rest.is_empty() {
+            connection.read_tls(&mut rest)?;
+            connection.process_new_packets().map_err(io::Error::other)?;
+        }
+        if let Some(work) = work.take_if(|_| connection.wants_write()) {
+            work(connection.handshake_kind() == Some(HandshakeKind::Resumed)).await;
+        }
+        send(stream, &mut connection, &[]).await?;
+    }
+    Ok(connection)
+}
+
+/// Sends any pending TLS records, followed by `bytes`.
+///
+/// # Errors
+/// Returns an error if the connection is closed.
+pub(crate) async fn send<S>(stream: &mut S, connection: &mut ServerConnection, bytes: &[u8]) -> io::Result<()>
+where
+    S: AsyncWrite + Unpin,
+{
+    connection.writer().write_all(bytes)?;
+    let mut sealed = Vec::new();
+    while connection.wants_write() {
+        connection.write_tls(&mut sealed)?;
+    }
+    stream.write_all(&sealed).await
+}
+
+/// The traffic of a handshake, as observed on the wire at the client.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct HandshakeTraffic {
+    /// The number of bytes sent.
+    pub bytes_sent: u64,
+    /// The number of bytes received.
+    pub bytes_received: u64,
+    /// The first bytes received, which contain the plaintext `ServerHello`.
+    hello: Vec<u8>,
+}
+
+/// The `pre_shared_key` extension, with which a server accepts resumption (RFC 8446, section 4.2.11).
+const PRE_SHARED_KEY: u16 = 41;
+/// An upper bound on the length of a `ServerHello`, in bytes.
+const MAX_HELLO_LEN: usize = 512;
+
+impl HandshakeTraffic {
+    /// Returns whether the server resumed a session, or `None` if the `ServerHello` is incomplete.
+    pub(crate) fn is_resumed(&self) -> Option<bool> {
+        let read_u16 = |offset: usize| {
+            Some(usize::from(u16::from_be_bytes([*self.hello.get(offset)?, *self.hello.get(offset + 1)?])))
+        };
+        // Layout: record header (5 bytes), message header (4), version (2), random (32), length-prefixed session ID.
+        let (record, message) = (self.hello.first()?, self.hello.get(5)?);
+        if (*record, *message) != (22, 2) {
+            return None;
+        }
+        let id = usize::from(*self.hello.get(43)?);
+        // Skip the cipher suite (2 bytes) and the compression method (1).
+        let mut offset = 44 + id + 3;
+        let end = offset + 2 + read_u16(offset)?;
+        offset += 2;
+        while offset < end {
+            if read_u16(offset)? == usize::from(PRE_SHARED_KEY) {
+                return Some(true);
+            }
+            offset += 4 + read_u16(offset + 2)?;
+        }
+        (self.hello.len() >= end).then_some(false)
+    }
+}
+
+/// A stream wrapper that records the traffic that passes through it.
+pub(crate) struct TappedStream<S> {
+    stream: S,
+    /// The traffic recorded so far.
+    pub traffic: HandshakeTraffic,
+}
+
+impl<S> TappedStream<S> {
+    /// Wraps a stream.
+    pub(crate) fn new(stream: S) -> TappedStream<S> {
+        TappedStream { stream, traffic: HandshakeTraffic::default() }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for TappedStream<S> {
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let before = buffer.filled().len();
+        let polled = Pin::new(&mut this.stream).poll_read(context, buffer);
+        let received = &buffer.filled()[before..];
+        this.traffic.bytes_received += received.len() as u64;
+        let room = MAX_HELLO_LEN - this.traffic.hello.len();
+        this.traffic.hello.extend_from_slice(&received[..received.len().min(room)]);
+        polled
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for TappedStream<S> {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        let polled = Pin::new(&mut this.stream).poll_write(context, bytes);
+        if let Poll::Ready(Ok(written)) = &polled {
+            this.traffic.bytes_sent += *written as u64;
+        }
+        polled
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::simulation::{SharedValue, SimulationBuilder};
+    use super::*;
+    use schism::trace::digest::Digest;
+    use std::cell::Cell;
+    use tokio_rustls::TlsConnector;
+
+    /// A connection's traffic, its handshake kind according to rustls, and the data that the client received.
+    type Handshake = (HandshakeTraffic, Option<HandshakeKind>, Vec<u8>);
+
+    /// Connects one client repeatedly, alternating between two servers with the given ticket keys.
+    fn run_handshakes(seed: u64, keys: [Option<u128>; 2], connections: usize) -> (Digest, Vec<Handshake>) {
+        let log = SharedValue::new(Vec::new());
+        let mut sim = SimulationBuilder::new(seed, 1, 5.0, 5);
+        for (number, key) in keys.into_iter().enumerate() {
+            sim = sim.with_host(&format!("server-{number}"), move |host| async move {
+                let config = Arc::new(server_config(key.map(TicketKey::new)));
+                let listener = host.listen(443).unwrap();
+                loop {
+                    let (mut stream, config) = (listener.accept().await, config.clone());
+                    host.spawn(async move {
+                        let reported = Cell::new(None);
+                        let work = |resumed| {
+                            reported.set(Some(resumed));
+                            std::future::ready(())
+                        };
+                        let mut connection = accept(&mut stream, config, work).await.unwrap();
+                        let resumed = connection.handshake_kind() == Some(HandshakeKind::Resumed);
+                        assert_eq!(reported.get(), Some(resumed), "`work` must be told whether the session is resumed");
+                        send(&mut stream, &mut connection, b"welcome").await.unwrap();
+                    });
+                }
+            });
+        }
+        let shared_log = log.clone();
+        let sim = sim.with_host("client", move |host| {
+            let shared_log = shared_log.clone();
+            async move {
+                let connector = TlsConnector::from(Arc::new(client_config(true)));
+                for number in 0..connections {
+                    let stream = host.connect(&format!("server-{}", number % 2), 443).await.unwrap();
+                    let mut stream = connector.connect(server_name(), TappedStream::new(stream)).await.unwrap();
+                    let mut response = vec![0; 7];
+                    stream.read_exact(&mut response).await.unwrap();
+                    let (watched, connection) = stream.into_inner();
+                    shared_log
+                        .with(|shared_log| shared_log.push((watched.traffic, connection.handshake_kind(), response)));
+                }
+                std::future::pending().await
+            }
+        });
+        let output = sim.run().unwrap();
+        (output.trace_digest, log.take())
+    }
+
+    #[test]
+    fn session_resumes_only_with_a_matching_ticket_key() {
+        for (keys, resumed) in [
+            ([Some(1), Some(1)], [false, true, true, true]),
+            // Neither server can decrypt the other's tickets.
+            ([Some(1), Some(2)], [false; 4]),
+            ([None, None], [false; 4]),
+        ] {
+            let (_, handshakes) = run_handshakes(3, keys, 4);
+            let traffic: Vec<_> = handshakes.iter().map(|(traffic, ..)| traffic.is_resumed()).collect();
+            assert_eq!(traffic, resumed.map(Some), "{keys:?}");
+            for (traffic, kind, response) in &handshakes {
+                assert_eq!(
+                    *kind == Some(HandshakeKind::Resumed),
+                    traffic.is_resumed() == Some(true),
+                    "the observed kind must match rustls"
+                );
+                assert_eq!(response, b"welcome");
+            }
+            // A resumed handshake omits the certificate and the signature.
+            if keys == [Some(1), Some(1)] {
+                assert!(handshakes[1].0.bytes_received + 300 < handshakes[0].0.bytes_received, "{handshakes:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn handshake_is_deterministic() {
+        let keys = [Some(1), Some(1)];
+        let (first, _) = run_handshakes(3, keys, 4);
+        assert_eq!(first, run_handshakes(3, keys, 4).0);
+        assert_ne!(first, run_handshakes(4, keys, 4).0, "random bytes must depend on the seed");
+    }
+
+    #[test]
+    fn truncated_server_hello_is_inconclusive() {
+        let (_, handshakes) = run_handshakes(3, [Some(1), Some(1)], 1);
+        let complete = handshakes[0].0.clone();
+        for length in [0, 4, 43, 60, 90] {
+            let truncated = HandshakeTraffic { hello: complete.hello[..length].to_vec(), ..complete.clone() };
+            assert_eq!(truncated.is_resumed(), None, "{length} bytes");
+        }
+    }
+}

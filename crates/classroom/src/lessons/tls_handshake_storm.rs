@@ -1,0 +1,396 @@
+//! The `tls-handshake-storm` lesson: all clients lose their connections at once and reconnect together, each with a TLS
+//! handshake (a thundering herd).
+//!
+//! N clients connect to m TLS terminators, each with a fraction of a core. A handshake costs c, so the capacity is C =
+//! m cores / c handshakes per second. If N / C > T, only C T clients are served before the others time out. Their
+//! retries queue behind the abandoned handshakes, which take (N - C T) / C. That exceeds T if N > 2 C T, and then no
+//! attempt ever succeeds again. Session resumption avoids the signature, but a ticket is valid only where its key is
+//! known: with a different key on each of m machines, only 1 / m of the tickets are accepted.
+
+use super::claim::Tolerance::{Absolute, Relative};
+use super::claim::{Measurement, Predictions};
+use super::components::{self, BalancingPolicy, FifoQueue, ServerPicker};
+use super::evidence::{EvidenceTable, percent};
+use super::model::{
+    DerivedValue, HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
+};
+use super::model_description::LessonVariant;
+use super::request_tracing::{self, CallGuard};
+use super::simulation::{paced_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
+use super::tls::{self, HandshakeTraffic, TappedStream, TicketKey};
+use rand::seq::SliceRandom;
+use rustls::{ClientConfig, ServerConfig};
+use schism::host::Host;
+use schism::host::stream::Stream;
+use schism::rng;
+use schism::run::RunError;
+use schism::run::request_spans::SpanKind;
+use serde::{Deserialize, Serialize};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+const FULL: &str = "full";
+const OWN_KEYS: &str = "own-keys";
+const SHARED_KEY: &str = "shared-key";
+const AT_SERVERS: &str = "at-servers";
+const SPREAD: &str = "spread";
+
+const RESUMED: &str = "first handshakes resumed";
+const IN_TIME: &str = "first attempts completed in time";
+const CONNECTED: &str = "clients connected at the end";
+const RECONNECT_TIME: &str = "time to reconnect all clients";
+
+/// The HTTPS port.
+const PORT: u16 = 443;
+/// The time at which the first client connects, in seconds.
+const START_S: f64 = 0.5;
+/// The time from the last initial connection until all connections drop, in seconds.
+const QUIET_S: f64 = 1.5;
+/// The maximum time that a client takes to detect a dropped connection, in seconds.
+const DETECTION_S: f64 = 0.1;
+/// The server's first message, which is sent with a session ticket.
+const WELCOME: &[u8] = b"welcome";
+
+/// The lesson's parameters, documented with their symbols in `lessons/tls-handshake-storm.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TlsHandshakeStorm {
+    clients: u32,
+    balancers: u32,
+    servers: u32,
+    cores: f64,
+    signature_s: f64,
+    rest_s: f64,
+    timeout_s: f64,
+    spread_s: f64,
+    connect_s: f64,
+    watched_s: f64,
+    latency_ms: u64,
+    tick_ms: u64,
+}
+
+impl TlsHandshakeStorm {
+    /// Returns the number of machines that terminate TLS.
+    fn terminators(&self, variant: &str) -> u32 {
+        if variant == AT_SERVERS { self.servers } else { self.balancers }
+    }
+
+    fn cost_s(&self, resumed: bool) -> f64 {
+        self.rest_s + if resumed { 0.0 } else { self.signature_s }
+    }
+
+    /// Returns the fraction of first reconnection attempts that resume a session.
+    fn resumed_fraction(&self, variant: &str) -> f64 {
+        match variant {
+            OWN_KEYS => 1.0 / f64::from(self.balancers),
+            SHARED_KEY => 1.0,
+            _ => 0.0,
+        }
+    }
+
+    /// Returns the capacity C for first attempts, in handshakes per second.
+    fn capacity_per_s(&self, variant: &str) -> f64 {
+        let resumed = self.resumed_fraction(variant);
+        let cost_s = resumed * self.cost_s(true) + (1.0 - resumed) * self.cost_s(false);
+        f64::from(self.terminators(variant)) * self.cores / cost_s
+    }
+
+    /// Returns the network time of a handshake: one round trip for TCP and one for TLS.
+    fn network_s(&self) -> f64 {
+        4.0 * self.latency_ms as f64 / 1000.0
+    }
+
+    /// Returns the time at which all connections drop.
+    fn lost_at_s(&self) -> f64 {
+        START_S + self.connect_s + QUIET_S
+    }
+
+    fn ends_at_s(&self) -> f64 {
+        self.lost_at_s() + self.watched_s
+    }
+}
+
+type Sim = components::LessonSim<TlsHandshakeStorm, Log>;
+
+/// A client's connection attempt.
+#[derive(Debug, Clone)]
+struct Attempt {
+    client: u32,
+    /// The zero-based attempt number since the connections dropped, or `None` for the initial connection.
+    number: Option<u32>,
+    started_ns: u64,
+    /// The time at which the handshake completed.
+    done_ns: Option<u64>,
+    traffic: HandshakeTraffic,
+}
+
+/// The observations recorded during a run.
+#[derive(Default)]
+struct Log {
+    attempts: Vec<Attempt>,
+    /// The time at which each handshake's CPU work finished, and whether it was resumed.
+    processed: Vec<(u64, bool)>,
+}
+
+impl LessonModel for TlsHandshakeStorm {
+    fn bounds(&self) -> Vec<ParameterBound> {
+        let clients = f64::from(self.clients);
+        vec![
+            ("servers", f64::from(self.balancers)..=32.0),
+            ("tick_ms", 1.0..=self.latency_ms as f64),
+            ("timeout_s", 0.1 + 2.0 * self.network_s()..=10.0),
+            // The initial full handshakes must complete without queueing.
+            ("connect_s", 1.25 * clients / self.capacity_per_s(FULL)..=60.0),
+            ("watched_s", self.spread_s + self.timeout_s..=60.0),
+        ]
+    }
+
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        vec![("lost_at_s", self.lost_at_s()), ("notices_s", DETECTION_S), ("full_s", self.cost_s(false))]
+    }
+
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let clients = f64::from(self.clients);
+        for LessonVariant { name, .. } in self.variants() {
+            let resumed = self.resumed_fraction(name);
+            let rationale = match *name {
+                OWN_KEYS => "1 / m: a client rarely returns to the machine that issued its ticket",
+                SHARED_KEY => "every machine has the ticket key",
+                _ => "session tickets are disabled",
+            };
+            // Allow 3.3 standard errors over the completed handshakes.
+            let answered = (self.capacity_per_s(name) * self.timeout_s).min(clients);
+            let within = (100.0 * 3.3 * (resumed * (1.0 - resumed) / answered).sqrt()).max(15.0 * resumed).max(1.0);
+            claims.add(RESUMED, name, (100.0 * resumed, "%"), Absolute(within), rationale);
+            if *name == SPREAD {
+                if clients / self.spread_s < 0.9 * self.capacity_per_s(name) {
+                    let rationale = "N / J < C: queues stay short";
+                    claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), rationale);
+                    claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), rationale);
+                    claims.add(RECONNECT_TIME, name, (self.spread_s, "s"), Relative(0.15), "J");
+                }
+                continue;
+            }
+            let per_s = self.capacity_per_s(name);
+            let max_wait_s = self.timeout_s - self.network_s();
+            let all_s = clients / per_s;
+            if all_s < 0.9 * max_wait_s {
+                claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), "N / C < T");
+                claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), "N / C < T");
+                claims.add(
+                    RECONNECT_TIME,
+                    name,
+                    (all_s + self.network_s(), "s"),
+                    Relative(0.15),
+                    "N / C plus the network time",
+                );
+            } else if all_s > 1.1 * self.timeout_s {
+                let served = (100.0 * per_s * max_wait_s / clients, "%");
+                claims.add(IN_TIME, name, served, Relative(0.15), "C T / N: the other clients time out in the queue");
+                if all_s > 2.2 * self.timeout_s {
+                    let rationale = "N > 2 C T: abandoned handshakes keep the queueing delay above T indefinitely";
+                    claims.add(CONNECTED, name, served, Relative(0.15), rationale);
+                }
+            }
+        }
+    }
+
+    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+        let mut stream = workload_rng(seed);
+        let mut load = paced_arrivals(&mut stream, f64::from(self.clients) / self.connect_s, self.connect_s, 0);
+        load.truncate(self.clients as usize);
+        let mut clients: Vec<u32> = (0..load.len() as u32).collect();
+        clients.shuffle(&mut stream);
+        for (arrival, client) in load.iter_mut().zip(clients) {
+            *arrival = RequestArrival { at_us: arrival.at_us + (START_S * 1e6) as u64, kind: client };
+        }
+        load
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let shared = TicketKey::new(0);
+        Sim::deploy(self, setup, self.tick_ms, self.ends_at_s(), self.latency_ms)
+            .hosts(self.terminators(setup.variant) as usize, terminator_name, move |sim, host, index| {
+                sim.terminator(host, index, shared.clone())
+            })
+            .host("clients", Sim::clients)
+            .run(Sim::measure, Sim::evidence)
+    }
+}
+
+/// Returns the host name of a TLS terminator, which is a load balancer or a server.
+fn terminator_name(number: usize) -> String {
+    format!("end-{}", number + 1)
+}
+
+impl Sim {
+    /// Runs a machine that terminates TLS.
+    async fn terminator(self: Rc<Self>, host: Host, index: usize, shared: Arc<TicketKey>) {
+        let tickets = match self.variant {
+            OWN_KEYS => Some(TicketKey::new(1 + index as u128)),
+            SHARED_KEY => Some(shared),
+            _ => None,
+        };
+        let config = Arc::new(tls::server_config(tickets));
+        let queue = Rc::new(FifoQueue::default());
+        let listener = host.listen(PORT).expect("the HTTPS port is free");
+        loop {
+            let stream = listener.accept().await;
+            host.spawn(self.clone().hold(host.clone(), stream, config.clone(), queue.clone()));
+        }
+    }
+
+    /// Accepts a connection and holds it until all connections drop or the run ends.
+    async fn hold(self: Rc<Self>, host: Host, mut stream: Stream, config: Arc<ServerConfig>, queue: Rc<FifoQueue>) {
+        let work = async |resumed| {
+            queue.work(&host, secs_to_ns(self.params.cost_s(resumed) / self.params.cores)).await;
+            self.log().processed.push((host.now_ns(), resumed));
+        };
+        // A client disconnect is not a server error.
+        let Ok(mut connection) = tls::accept(&mut stream, config, work).await else { return };
+        if tls::send(&mut stream, &mut connection, WELCOME).await.is_err() {
+            return;
+        }
+        let lost_ns = secs_to_ns(self.params.lost_at_s());
+        if host.now_ns() < lost_ns {
+            sleep_until(&host, lost_ns).await;
+        } else {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    async fn clients(self: Rc<Self>, host: Host) {
+        let picker =
+            Rc::new(ServerPicker::new(BalancingPolicy::RoundRobin, self.params.terminators(self.variant) as usize, 0));
+        self.spawn_each(&host, |arrival| self.clone().client(host.clone(), picker.clone(), arrival.kind)).await;
+    }
+
+    /// Runs a client, which connects, is disconnected, and reconnects. Only the reconnection is traced.
+    async fn client(self: Rc<Self>, host: Host, picker: Rc<ServerPicker>, client: u32) {
+        let resumes = [OWN_KEYS, SHARED_KEY].contains(&self.variant);
+        let config = Arc::new(tls::client_config(resumes));
+        let mut stream = self.connect(&host, &config, &picker, client, false).await;
+        let mut received = Vec::new();
+        // An error also means that the connection has ended.
+        let _ = stream.read_to_end(&mut received).await;
+        drop(stream);
+        let reconnect = async {
+            request_tracing::begin_span(&host, SpanKind::Idle, "connection lost: waits before reconnecting");
+            let fraction =
+                rng::scale_below(rng::hash(self.seed, &[u64::from(client)]), 1 << 32) as f64 / (1u64 << 32) as f64;
+            let waits_s = if self.variant == SPREAD { self.params.spread_s } else { DETECTION_S };
+            host.sleep(Duration::from_secs_f64(fraction * waits_s)).await;
+            Some(self.connect(&host, &config, &picker, client, true).await)
+        };
+        let _stream = request_tracing::trace_request(host.clone(), reconnect).await;
+        std::future::pending().await
+    }
+
+    /// Retries until a handshake completes within the timeout.
+    async fn connect(
+        &self,
+        host: &Host,
+        config: &Arc<ClientConfig>,
+        picker: &ServerPicker,
+        client: u32,
+        is_reconnect: bool,
+    ) -> TlsStream<TappedStream<Stream>> {
+        for number in 0.. {
+            let started_ns = host.now_ns();
+            let (target, config) = (terminator_name(picker.next()), config.clone());
+            let connect = async move {
+                let round_trip_ns = 2 * self.params.latency_ms * 1_000_000;
+                let handshake = CallGuard::begin(host, None, &format!("TCP handshake with {target}"), round_trip_ns);
+                let stream = TappedStream::new(host.connect(&target, PORT).await?);
+                handshake.complete();
+                // Under load, queueing dominates the round trip.
+                let label = format!("TLS handshake with {target}, queued for its CPU");
+                request_tracing::begin_span(host, SpanKind::Queueing, &label);
+                TlsConnector::from(config).connect(tls::server_name(), stream).await
+            };
+            let connected = with_timeout(self.params.timeout_s, connect).await.and_then(Result::ok);
+            let state = if connected.is_some() { "connected" } else { "timed out, retrying" };
+            request_tracing::begin_span(host, SpanKind::Idle, state);
+            let done_ns = connected.as_ref().map(|_| host.now_ns());
+            let traffic =
+                connected.as_ref().map_or_else(HandshakeTraffic::default, |stream| stream.get_ref().0.traffic.clone());
+            let number = is_reconnect.then_some(number);
+            self.log().attempts.push(Attempt { client, number, started_ns, done_ns, traffic });
+            if let Some(stream) = connected {
+                return stream;
+            }
+        }
+        unreachable!("the client retries forever")
+    }
+
+    fn measure(&self) -> Vec<Measurement> {
+        let (p, variant, log) = (&self.params, self.variant, self.log());
+        let first: Vec<&Attempt> = log.attempts.iter().filter(|attempt| attempt.number == Some(0)).collect();
+        let in_time = first.iter().filter(|attempt| attempt.done_ns.is_some()).count();
+        let resumed = first.iter().filter(|attempt| attempt.traffic.is_resumed() == Some(true)).count();
+        let done: Vec<u64> = log
+            .attempts
+            .iter()
+            .filter(|attempt| attempt.number.is_some())
+            .filter_map(|attempt| attempt.done_ns)
+            .collect();
+        let all = done.len() == p.clients as usize;
+        let last_ns = done.iter().max().copied().filter(|_| all);
+        let after_s = last_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - p.lost_at_s());
+        // A first attempt that is still in flight at the end is not counted.
+        let attempted = if variant == SPREAD { first.len() } else { p.clients as usize };
+        vec![
+            Measurement::new(RESUMED, percent(resumed, in_time)),
+            Measurement::new(IN_TIME, percent(in_time, attempted)),
+            Measurement::new(CONNECTED, percent(done.len(), p.clients as usize)),
+            Measurement::new(RECONNECT_TIME, after_s),
+        ]
+    }
+
+    /// Builds tables of the terminators' metrics around the disconnection, and of some clients' handshake sizes.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let (p, variant, log) = (&self.params, self.variant, self.log());
+        let header = ["second", "attempts", "processed", "resumed", "in time", "CPU"];
+        let mut table = EvidenceTable::new("all TLS terminators; every connection drops at second 0", &header);
+        let total_cores = f64::from(p.terminators(variant)) * p.cores;
+        for second in -1_i32..1 {
+            let from_s = p.lost_at_s() + f64::from(second);
+            let period = secs_to_ns(from_s)..secs_to_ns(from_s + 1.0);
+            let attempts = log.attempts.iter().filter(|attempt| period.contains(&attempt.started_ns)).count();
+            let done = log
+                .attempts
+                .iter()
+                .filter(|attempt| attempt.done_ns.is_some_and(|at_ns| period.contains(&at_ns)))
+                .count();
+            let processed: Vec<bool> =
+                log.processed.iter().filter(|(at_ns, _)| period.contains(at_ns)).map(|(_, resumed)| *resumed).collect();
+            let spent_s = processed.iter().map(|resumed| p.cost_s(*resumed)).fold(0.0, |sum, cost_s| sum + cost_s);
+            let resumed = processed.iter().filter(|resumed| **resumed).count();
+            table.push_cells(&[
+                &second,
+                &attempts,
+                &processed.len(),
+                &resumed,
+                &done,
+                &format!("{:.0} %", 100.0 * spent_s / total_cores),
+            ]);
+        }
+        let mut wire = EvidenceTable::new(
+            "handshake sizes of three clients, in bytes (an RSA-2048 certificate would add about 1000)",
+            &["client", "when", "sent", "received", "kind"],
+        );
+        for client in 0..3 {
+            for attempt in log.attempts.iter().filter(|attempt| attempt.client == client && attempt.done_ns.is_some()) {
+                let kind = if attempt.traffic.is_resumed() == Some(true) { "resumed" } else { "full" };
+                let when = if attempt.number.is_some() { "reconnect" } else { "initial" };
+                let HandshakeTraffic { bytes_sent, bytes_received, .. } = &attempt.traffic;
+                wire.push_cells(&[&client, &when, bytes_sent, bytes_received, &kind]);
+            }
+        }
+        vec![table, wire]
+    }
+}

@@ -1,0 +1,523 @@
+//! The playground engine: a single JSON request-response interface.
+//!
+//! [`handle_request`] takes a JSON request and returns a JSON response, without accessing files, clocks or the network.
+//! The `playground` command serves it to a local browser. Built for WebAssembly, it runs in the browser itself.
+//!
+//! * [`run_config`]: the scenario that the page asks to run, and its limits.
+//! * `fork`: finds where two runs diverge.
+//! * [`lesson`]: lessons before and after an answer.
+//! * `case`: case studies in progress.
+//! * `server` (feature `cli`): the HTTP server.
+//!
+//! `engine.rs` is the WebAssembly entry point, and `page/` contains the web page.
+
+mod case;
+mod fork;
+pub mod lesson;
+pub mod run_config;
+#[cfg(feature = "cli")]
+pub(crate) mod server;
+
+use crate::report::case::CaseSteps;
+use fork::Divergence;
+use run_config::{JsonSeed, PlaygroundRunConfig};
+use schism::fault::effect::TargetResolver;
+use schism::fault::kinds::{FaultCatalogueEntry, FaultKind};
+use schism::fault::model::Fault;
+use schism::fault::topology::Topology;
+use schism::report::html::render_html_report;
+use schism::report::json_lines;
+use schism::run::System;
+use schism::run::{RunOptions, RunOutcome, SystemComparison, compare_while};
+use schism::scenario::{self, Scenario, Site, materialize};
+use schism::trace::HostId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::error::Error;
+
+/// A request to the playground engine.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(tag = "ask", rename_all = "snake_case", deny_unknown_fields)]
+pub enum EngineRequest {
+    /// Lists the scenarios, systems and fault kinds.
+    Catalogue,
+    /// Describes the hosts and faults of a configuration without running it.
+    Plan {
+        /// The configuration to describe.
+        setting: PlaygroundRunConfig,
+    },
+    /// Runs several systems under the same schedule.
+    Run {
+        /// The configuration to run.
+        setting: PlaygroundRunConfig,
+        /// The systems to run, in the order of the results.
+        systems: Vec<String>,
+        /// The configuration from which this one was forked. If set, the response says where each run diverges from the
+        /// original.
+        #[serde(default)]
+        fork_of: Option<PlaygroundRunConfig>,
+    },
+    /// Lists the lessons and case studies.
+    Lessons,
+    /// Returns a lesson's text, evidence and questions.
+    Lesson {
+        /// The lesson and its seed.
+        #[serde(flatten)]
+        run: lesson::LessonRequest,
+    },
+    /// Runs a lesson and grades the answers.
+    Answer {
+        /// The lesson and its seed.
+        #[serde(flatten)]
+        run: lesson::LessonRequest,
+        /// One answer per question.
+        answer: Vec<String>,
+    },
+    /// Returns the state of a case study.
+    Case {
+        /// The name of the case study.
+        case: String,
+        /// The seed of the run.
+        seed: Option<JsonSeed>,
+        /// The evidence requested and the choices made so far.
+        #[serde(flatten)]
+        steps: CaseSteps,
+    },
+}
+
+impl EngineRequest {
+    /// Returns `true` if handling this request requires a simulation.
+    pub(crate) fn needs_simulation(&self) -> bool {
+        !matches!(self, EngineRequest::Catalogue | EngineRequest::Plan { .. } | EngineRequest::Lessons)
+    }
+}
+
+#[derive(Serialize)]
+struct ErrorResponse<'a> {
+    message: &'a str,
+}
+
+#[derive(Serialize)]
+struct CatalogueResponse {
+    version: &'static str,
+    target: &'static str,
+    scenarios: Vec<PlanResponse>,
+    systems: Vec<&'static str>,
+    kinds: Vec<FaultCatalogueEntry>,
+}
+
+/// A description of a configuration that has not been run.
+#[derive(Serialize)]
+struct PlanResponse {
+    scenario: String,
+    title: String,
+    story: String,
+    duration_ms: u64,
+    operations: u32,
+    sites: Vec<Site>,
+    nodes: Vec<String>,
+    faults: Vec<PlannedFault>,
+    systems: Vec<&'static str>,
+}
+
+/// A fault with its description and the links and nodes that it affects.
+#[derive(Serialize)]
+struct PlannedFault {
+    #[serde(flatten)]
+    fault: Fault,
+    words: String,
+    /// The distinct affected links, as pairs of node names. Excludes role targets, which are resolved during the run.
+    links: BTreeSet<[String; 2]>,
+    /// The affected nodes.
+    nodes: Vec<String>,
+}
+
+impl PlannedFault {
+    fn new(fault: Fault, topology: &Topology) -> PlannedFault {
+        let effect = fault.kind.effect(&TargetResolver { topology, role_holder: None });
+        let name = |host: HostId| topology.name(host).to_owned();
+        let is_node = |host: HostId| topology.all_nodes().contains(host);
+        let links = effect.links().into_iter().filter(|(from, to)| is_node(*from) && is_node(*to));
+        let links = links.map(|(from, to)| [name(from.min(to)), name(from.max(to))]).collect();
+        let nodes = effect.nodes().iter().map(name).collect();
+        PlannedFault { words: fault.to_string(), fault, links, nodes }
+    }
+}
+
+/// The response to a run request.
+#[derive(Serialize)]
+struct RunResponse<'a> {
+    /// The build target of the engine. Digests can differ between targets.
+    target: &'static str,
+    outcomes: Vec<&'a RunOutcome>,
+    as_expected: bool,
+    unexpected: &'a [String],
+    /// The file name under which to save `toml`, which `command` runs.
+    file: String,
+    toml: String,
+    command: String,
+    partings: Vec<Divergence>,
+    html: String,
+}
+
+/// Handles a JSON [`EngineRequest`] and returns the JSON response.
+///
+/// The response has a `kind` such as `catalogue`, `plan` or `run_systems`. If the request fails, the kind is `refused`
+/// and `message` holds the error.
+pub fn handle_request(request: &str) -> String {
+    match parse_request(request) {
+        Ok(request) => handle_cancellable(&request, &|| true),
+        Err(message) => error_response(&message),
+    }
+}
+
+/// Parses a JSON request.
+///
+/// # Errors
+/// Returns an error message if the request is malformed.
+pub(crate) fn parse_request(request: &str) -> Result<EngineRequest, String> {
+    serde_json::from_str(request).map_err(|error| format!("invalid request: {error}"))
+}
+
+/// Handles a parsed request. Calls `should_continue` before each simulation step, and returns an error response once it
+/// returns `false`.
+pub(crate) fn handle_cancellable(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> String {
+    dispatch(request, should_continue).unwrap_or_else(|error| error_response(&error.to_string()))
+}
+
+/// Returns the JSON error response for `message`.
+pub(crate) fn error_response(message: &str) -> String {
+    json_lines::to_json_line("refused", ErrorResponse { message })
+}
+
+fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
+    match request {
+        EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
+        EngineRequest::Plan { setting } => {
+            Ok(json_lines::to_json_line("plan", plan(&setting.scenario()?, setting.seed()?)))
+        }
+        EngineRequest::Run { setting, systems, fork_of } => {
+            Ok(run_systems(setting, systems, fork_of.as_ref(), should_continue)?)
+        }
+        EngineRequest::Lessons => Ok(lesson::list()),
+        EngineRequest::Lesson { run } => lesson::questions(run, should_continue),
+        EngineRequest::Case { case, seed, steps } => case::progress(case, seed.as_ref(), steps),
+        EngineRequest::Answer { run, answer } => lesson::grade(run, answer, should_continue),
+    }
+}
+
+/// Returns a description of the build target.
+fn build_target() -> &'static str {
+    if cfg!(target_family = "wasm") { "WebAssembly" } else { "native code" }
+}
+
+fn catalogue() -> CatalogueResponse {
+    CatalogueResponse {
+        version: env!("CARGO_PKG_VERSION"),
+        target: build_target(),
+        scenarios: scenario::built_in_scenarios().iter().map(|scenario| plan(scenario, 0)).collect(),
+        systems: System::names(),
+        kinds: FaultKind::catalogue(),
+    }
+}
+
+fn plan(scenario: &Scenario, seed: u64) -> PlanResponse {
+    let scenario = &scenario.sample_for_seed(seed);
+    let topology = scenario.topology();
+    let named = System::names().into_iter().filter(|name| scenario.expect.contains_key(*name));
+    let planned = materialize(scenario, seed);
+    PlanResponse {
+        scenario: scenario.name.clone(),
+        title: scenario.title.clone(),
+        story: scenario.description.clone(),
+        duration_ms: scenario.timing.duration_ms,
+        operations: planned.script.len() as u32,
+        sites: scenario.sites.clone(),
+        nodes: topology.node_ids().map(|node| topology.name(node).to_owned()).collect(),
+        faults: planned.schedule.faults.into_iter().map(|fault| PlannedFault::new(fault, &topology)).collect(),
+        systems: named.collect(),
+    }
+}
+
+fn run_systems(
+    setting: &PlaygroundRunConfig,
+    systems: &[String],
+    fork_of: Option<&PlaygroundRunConfig>,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<String, String> {
+    let (scenario, seed) = (setting.scenario()?, setting.seed()?);
+    let systems = run_config::parse_systems(systems)?;
+    let comparison = compare_systems(&scenario, &systems, seed, should_continue)?;
+    let divergences = match fork_of {
+        Some(base) => {
+            fork::find_divergences(&compare_base(base, &systems, seed, should_continue)?.runs, &comparison.runs)
+        }
+        None => Vec::new(),
+    };
+    let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
+    let file = format!("{}.toml", scenario.name);
+    // An unmodified built-in scenario can be referenced by name.
+    let scenario_arg = if setting.is_custom() { file.as_str() } else { scenario.name.as_str() };
+    let command = format!(
+        "schism compare {scenario_arg} --seed {seed} --sim {} --systems {}",
+        scenario.simulator(),
+        names.join(",")
+    );
+    let response = RunResponse {
+        target: build_target(),
+        outcomes: comparison.runs.iter().map(|run| &run.outcome).collect(),
+        as_expected: comparison.as_expected,
+        unexpected: &comparison.unexpected,
+        toml: format!("# {command}\n{}", scenario.to_toml()),
+        html: render_html_report(&comparison.runs, Some(&comparison), &command),
+        file,
+        command,
+        partings: divergences,
+    };
+    Ok(json_lines::to_json_line("ran", response))
+}
+
+fn compare_systems(
+    scenario: &Scenario,
+    systems: &[System],
+    seed: u64,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<SystemComparison, String> {
+    compare_while(scenario, systems, seed, &RunOptions::default(), should_continue).map_err(|error| error.to_string())
+}
+
+fn compare_base(
+    base: &PlaygroundRunConfig,
+    systems: &[System],
+    seed: u64,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<SystemComparison, String> {
+    if base.seed()? != seed {
+        return Err("a fork must use the same seed as the original run".into());
+    }
+    compare_systems(&base.scenario()?, systems, seed, should_continue)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::run::compare;
+    use serde_json::{Value, json};
+
+    fn send(request: &Value) -> Value {
+        serde_json::from_str(&handle_request(&request.to_string())).expect("the response is valid JSON")
+    }
+
+    fn run(setting: Value, fork_of: Option<Value>) -> Value {
+        send(&json!({"ask": "run", "setting": setting, "systems": ["raft", "dual-primary"], "fork_of": fork_of}))
+    }
+
+    #[test]
+    fn catalogue_lists_every_scenario_with_its_faults() {
+        let catalogue = send(&json!({"ask": "catalogue"}));
+        assert_eq!(catalogue["kind"], "catalogue");
+        let scenarios = catalogue["scenarios"].as_array().unwrap();
+        assert_eq!(scenarios.len(), scenario::built_in_sources().len());
+        assert_eq!(scenarios[0]["faults"][0]["fault"], "partition");
+        assert!(scenarios[0]["faults"][0]["words"].as_str().unwrap().starts_with("partition east | west"));
+        assert!(catalogue["systems"].as_array().unwrap().contains(&json!("raft")));
+    }
+
+    /// A run configured in the browser replays with the same digest from its saved file.
+    #[test]
+    fn saved_run_replays_identically() {
+        let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "kill", "target": "n1"}]);
+        let response = run(json!({"scenario": "split-brain", "seed": "7", "faults": faults}), None);
+        assert_eq!(response["kind"], "ran", "{response}");
+        let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
+        assert_eq!(saved.faults.len(), 1);
+        let replayed = compare(&saved, &[System::RAFT, System::DUAL_PRIMARY], 7, &RunOptions::default()).unwrap();
+        for (run, outcome) in replayed.runs.iter().zip(response["outcomes"].as_array().unwrap()) {
+            assert_eq!(outcome["digest"], json!(run.outcome.digest), "{}", run.outcome.system);
+        }
+        assert!(response["html"].as_str().unwrap().starts_with("<!doctype html>"));
+        assert_eq!(
+            response["command"],
+            "schism compare split-brain-changed.toml --seed 7 --sim fast --systems raft,dual-primary"
+        );
+    }
+
+    #[test]
+    fn plan_lists_affected_links_and_nodes() {
+        let faults = json!([
+            {"at_ms": 1, "fault": "isolate", "target": "n5", "from_clients": true},
+            {"at_ms": 2, "fault": "full_disk", "target": "west.nodes"},
+            {"at_ms": 3, "fault": "kill", "target": "@leader"},
+        ]);
+        let plan = send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "faults": faults}}));
+        let field = |fault: usize, name: &str| plan["faults"][fault][name].clone();
+        assert_eq!(field(0, "links"), json!([["n1", "n5"], ["n2", "n5"], ["n3", "n5"], ["n4", "n5"]]));
+        assert_eq!((field(0, "nodes"), field(1, "links")), (json!([]), json!([])));
+        assert_eq!(field(1, "nodes"), json!(["n1", "n2"]));
+        assert_eq!(
+            (field(2, "nodes"), field(2, "links")),
+            (json!([]), json!([])),
+            "the leader is unknown before the run"
+        );
+    }
+
+    /// The page takes its fault menu from the catalogue and hard-codes no fault kind.
+    #[test]
+    fn catalogue_describes_every_fault_kind() {
+        let catalogue = send(&json!({"ask": "catalogue"}));
+        let kinds = catalogue["kinds"].as_array().unwrap();
+        let names: Vec<&str> = kinds.iter().map(|kind| kind["name"].as_str().unwrap()).collect();
+        assert_eq!(names, FaultKind::NAMES);
+        let latency = &kinds[names.iter().position(|name| *name == "latency").unwrap()];
+        let words = "extra one-way delay of each message, in milliseconds";
+        let extra = json!({"name": "extra_ms", "type": "number", "least": 1, "most": 86_400_000, "required": true, "words": words});
+        assert_eq!(latency["fields"][2], extra);
+        let fault = json!({"fault": "latency", "a": ["{a}"], "b": ["{b}"], "extra_ms": 100});
+        assert_eq!(latency["clicks"], json!([{"on": "link", "words": "add 100 ms latency", "fault": fault}]));
+        let page = [
+            include_str!("page/run_config.mjs"),
+            include_str!("page/main.mjs"),
+            include_str!("page/network_diagram.mjs"),
+        ];
+        for name in FaultKind::NAMES.iter().filter(|name| **name != "messages") {
+            assert!(page.iter().all(|module| !module.contains(&format!("\"{name}\""))), "the page hard-codes {name}");
+        }
+    }
+
+    #[test]
+    fn fork_matches_original_until_changed_fault() {
+        let isolate = json!({"at_ms": 6000, "for_ms": 5000, "fault": "isolate", "target": "n2"});
+        let crash = json!({"at_ms": 9000, "for_ms": 3000, "fault": "kill", "target": "n1"});
+        let base = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate]});
+        let fork = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate, crash]});
+        let response = run(fork, Some(base.clone()));
+        for divergence in response["partings"].as_array().unwrap() {
+            assert_eq!(divergence["at_ns"], 9_000_000_000_u64, "{divergence}");
+            assert!(divergence["shared_events"].as_u64().unwrap() > 1000);
+        }
+        let same = run(base.clone(), Some(base));
+        assert_eq!(same["partings"][0]["at_ns"], Value::Null);
+    }
+
+    #[test]
+    fn invalid_requests_return_error_messages() {
+        let error_message = |request: Value| {
+            let answer = send(&request);
+            assert_eq!(answer["kind"], "refused", "{answer}");
+            answer["message"].as_str().unwrap().to_owned()
+        };
+        assert!(error_message(json!({"ask": "what"})).contains("catalogue"));
+        let setting = |scenario: &str| json!({"scenario": scenario, "seed": 1});
+        let run_request =
+            |setting: Value, systems: Value| json!({"ask": "run", "setting": setting, "systems": systems});
+        assert!(error_message(run_request(setting("split-brian"), json!(["raft"]))).contains("split-brain"));
+        assert!(error_message(run_request(setting("split-brain"), json!(["paxos"]))).contains("dual-primary"));
+        assert!(error_message(run_request(setting("split-brain"), json!([]))).contains("at least one system"));
+        let mut config = setting("split-brain");
+        config["faults"] = json!([{"at_ms": 1, "fault": "kill", "target": "n9"}]);
+        assert!(error_message(run_request(config.clone(), json!(["raft"]))).contains("n9"));
+        config["faults"] = json!([{"at_ms": 1, "fault": "kill", "target": "n1", "ponies": 1}]);
+        assert!(error_message(run_request(config, json!(["raft"]))).contains("ponies"));
+        let text = "version = 1\nname = \"x\"\n";
+        assert!(error_message(json!({"ask": "plan", "setting": {"toml": text, "seed": 1}})).contains("title"));
+    }
+
+    /// The title, description and expectations apply only to the original faults.
+    #[test]
+    fn edited_scenario_gets_new_title_and_no_expectations() {
+        let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "kill", "target": "n1"}]);
+        let setting = json!({"scenario": "split-brain", "seed": 7, "faults": faults});
+        let plan = send(&json!({"ask": "plan", "setting": setting}));
+        assert_eq!((&plan["title"], &plan["story"]), (&json!("split-brain with other faults"), &json!("")));
+        let page = run(setting, None)["html"].as_str().unwrap().to_owned();
+        assert!(
+            !page.contains("twelve seconds") && !page.contains("as expected"),
+            "the original description must be dropped"
+        );
+        assert!(!page.contains("Not as expected"));
+        // Editing a saved scenario again does not repeat the name suffix.
+        let sites = json!([{"name": "east", "nodes": 3, "clients": 1}]);
+        let first =
+            PlaygroundRunConfig::deserialize(json!({"scenario": "split-brain", "seed": 7, "faults": []})).unwrap();
+        let toml = first.scenario().unwrap().to_toml();
+        let plan = send(&json!({"ask": "plan", "setting": {"toml": toml, "seed": 7, "sites": sites, "faults": []}}));
+        assert_eq!(plan["scenario"], "split-brain-changed");
+        assert_eq!(plan["title"], "split-brain with another cluster and other faults");
+    }
+
+    #[test]
+    fn cancelled_run_stops_at_next_step() {
+        let request = json!({"ask": "run", "setting": {"scenario": "split-brain", "seed": 1}, "systems": ["raft"]});
+        let steps = std::cell::Cell::new(0);
+        let should_continue = || {
+            steps.set(steps.get() + 1);
+            steps.get() < 100
+        };
+        let answer = handle_cancellable(&parse_request(&request.to_string()).unwrap(), &should_continue);
+        assert!(answer.contains("\"refused\"") && answer.contains("stopped"), "{answer}");
+        assert_eq!(steps.get(), 100);
+    }
+
+    #[test]
+    fn builtin_scenarios_are_within_limits() {
+        for (name, text) in scenario::built_in_sources() {
+            for setting in [json!({"scenario": name, "seed": 1}), json!({"toml": text, "seed": 1})] {
+                let plan = send(&json!({"ask": "plan", "setting": setting}));
+                assert_eq!(plan["kind"], "plan", "{name}: {plan}");
+            }
+        }
+    }
+
+    /// A manual purchase does not affect earlier events.
+    #[test]
+    fn manual_purchase_is_added_to_the_script() {
+        let bought = |at_ms: u64, key: u32| json!({"scenario": "seat-14c", "seed": 7, "purchases": [{"at_ms": at_ms, "client": 5, "key": key}]});
+        let response = run(bought(8100, 2), Some(json!({"scenario": "seat-14c", "seed": 7})));
+        assert_eq!(response["kind"], "ran", "{response}");
+        for divergence in response["partings"].as_array().unwrap() {
+            assert_eq!(divergence["at_ns"], 8_100_000_000_u64, "{divergence}");
+        }
+        let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
+        let script = saved.explicit.unwrap().script;
+        assert_eq!((script.len(), script[4].client, script[4].at_us), (13, 5, 8_100_000));
+        let rejected = run(bought(8100, 6), None);
+        assert!(rejected["message"].as_str().unwrap().contains("unknown seat 6"), "{rejected}");
+        let none = json!({"scenario": "split-brain", "seed": 7, "purchases": []});
+        assert!(run(none, None)["message"].as_str().unwrap().contains("not a sale"));
+    }
+
+    #[test]
+    fn oversized_scenarios_are_rejected() {
+        let split_brain = scenario::built_in_sources()[0].1;
+        let long = split_brain.replacen("duration_ms = ", "duration_ms = 9", 1);
+        assert_ne!(long, split_brain);
+        let answer = send(&json!({"ask": "plan", "setting": {"toml": long, "seed": 1}}));
+        assert!(answer["message"].as_str().unwrap().contains("seconds"), "{answer}");
+        let with = |line: &str, extra_routes: &str| {
+            let name = line.split('=').next().unwrap();
+            let kept: String =
+                split_brain.lines().filter(|kept| !kept.starts_with(name)).map(|kept| format!("{kept}\n")).collect();
+            let (top, rest) = kept.split_once(extra_routes).unwrap();
+            send(
+                &json!({"ask": "plan", "setting": {"toml": format!("{top}{extra_routes}\n{line}\n{rest}"), "seed": 1}}),
+            )
+        };
+        for (line, table, word) in [
+            ("keys = 4294967295", "[workload]", "keys"),
+            ("operations = 4294967295", "[workload]", "operations"),
+            ("election_max_ms = 86400000", "[timing]", "election timeout"),
+            ("nemesis = { faults = 4000000000 }", "version = 1", "faults"),
+        ] {
+            let answer = with(line, table);
+            assert!(answer["message"].as_str().unwrap_or("").contains(word), "{line}: {answer}");
+        }
+        let flapping =
+            json!([{"at_ms": 0, "fault": "flapping", "groups": [["east"], ["west"]], "down_ms": 1, "up_ms": 1}]);
+        let answer =
+            send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "faults": flapping}}));
+        assert!(answer["message"].as_str().unwrap().contains("flapping link"), "{answer}");
+        let sites = json!([{"name": "east", "nodes": 12, "clients": 2}, {"name": "west", "nodes": 2, "clients": 2}]);
+        let answer = send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "sites": sites}}));
+        assert!(answer["message"].as_str().unwrap().contains("nodes"), "{answer}");
+    }
+}

@@ -1,0 +1,56 @@
+// Clients for the two engines, with one interface: a local server, or WebAssembly in a web worker.
+
+/** Returns an engine that sends requests to the server that served the page. */
+export function createNativeEngine() {
+  const inFlight = new Set();
+  return {
+    async request(request) {
+      const cancel = new AbortController();
+      inFlight.add(cancel);
+      try {
+        const headers = { "content-type": "application/json" };
+        const body = JSON.stringify(request);
+        return await (await fetch("ask", { method: "POST", headers, body, signal: cancel.signal })).json();
+      } finally {
+        inFlight.delete(cancel);
+      }
+    },
+    stop: () => inFlight.forEach((cancel) => cancel.abort()),
+  };
+}
+
+/**
+ * Returns an engine that sends requests to a web worker, one at a time. After `stop`, the next request starts a new
+ * worker.
+ */
+export function createWasmEngine(start = () => new Worker("worker.mjs", { type: "module" })) {
+  let worker;
+  let pending = [];
+  const terminate = (error) => {
+    worker?.terminate();
+    worker = undefined;
+    const aborted = pending;
+    pending = [];
+    aborted.forEach(({ reject }) => reject(error));
+  };
+  const startWorker = () => {
+    worker = start();
+    // The worker responds in request order.
+    worker.onmessage = ({ data }) => {
+      const { resolve, reject } = pending.shift();
+      if (data.error) reject(new Error(data.error));
+      else resolve(JSON.parse(data.answer));
+    };
+    worker.onerror = (event) => terminate(new Error(event.message || "cannot start the engine"));
+  };
+  return {
+    request(request) {
+      if (!worker) startWorker();
+      return new Promise((resolve, reject) => {
+        pending.push({ resolve, reject });
+        worker.postMessage(JSON.stringify(request));
+      });
+    },
+    stop: () => terminate(new DOMException("stopped", "AbortError")),
+  };
+}

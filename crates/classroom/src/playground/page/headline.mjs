@@ -1,0 +1,80 @@
+// The headline of a sale: a prediction question before playback, the current faults during it, and the outcome at the
+// end. All text is derived from the displayed runs, so it stays correct after a fork.
+import { buildElement } from "./page/inspector.mjs";
+import { partitionSides } from "./page/run_model.mjs";
+import { summarizeRuns, systemTitle } from "./page/ring_scene.mjs";
+
+/** Returns whether the prediction question applies: two sales are compared, and a partition starts after `t`. */
+const canAsk = (runs, t) => runs.length === 2 && runs.every(({ scene }) => scene.featured) && runs[0].faults.some(({ cut: isPartition, from }) => isPartition && from > t);
+
+/**
+ * The headline above the rings. Runs without a sale show their outcome from the start. `onGuess()` is called after a
+ * prediction.
+ */
+export class Headline {
+  constructor(onGuess) {
+    this.onGuess = onGuess;
+    this.text = buildElement("h1");
+    this.choices = buildElement("div", { class: "vote", role: "group", "aria-label": "Your prediction" });
+    this.container = buildElement("div", {}, this.text, this.choices);
+    this.runs = [];
+  }
+
+  /** Shows the headline for new runs, with the prediction question if `isAsking` is set and the question applies. */
+  show(runs, title, { endTime, t, isAsking }) {
+    const options = [...runs.map(systemTitle), "Both", "Neither"];
+    Object.assign(this, { runs, title, endTime, options, guess: null, isAsking: isAsking && canAsk(runs, t), invitation: buyingInstructions(runs[0]) });
+    this.choices.replaceChildren(...(this.isAsking ? options.map((text, index) => buildElement("button", { type: "button", onclick: () => this.choose(index) },
+      buildElement("kbd", {}, String(index + 1)), ` ${text}`)) : []));
+    this.follow(t);
+  }
+
+  choose(index) {
+    if (!this.isAsking || !this.options[index]) return;
+    Object.assign(this, { guess: index, isAsking: false });
+    this.onGuess();
+  }
+
+  /** Dismisses the question when the user starts playback without answering. */
+  skip(t) {
+    if (!this.isAsking) return;
+    this.isAsking = false;
+    this.follow(t);
+  }
+
+  follow(t) {
+    const isFinished = t >= this.endTime;
+    this.setText(this.text, this.isAsking ? "The network is about to be partitioned. Which system will sell a seat twice?"
+      : isFinished || !this.runs.every(({ scene }) => scene.featured) ? summarizeRuns(this.title, this.runs) : describeFaultsAt(this.runs[0], t));
+    if (!this.isAsking) this.setText(this.choices, `${this.describeGuess(isFinished)}${isFinished ? "" : this.invitation}`);
+  }
+
+  /** Returns the user's prediction and, once playback has finished, whether it was correct. */
+  describeGuess(isFinished) {
+    if (this.guess === null) return "";
+    const soldTwice = this.runs.map(({ scene }) => scene.sale.doubleSales.length > 0);
+    const correct = soldTwice.every(Boolean) ? 2 : soldTwice.some(Boolean) ? soldTwice.indexOf(true) : 3;
+    return `You predicted: ${this.options[this.guess]}.${isFinished ? ` That was ${this.guess === correct ? "correct" : "incorrect"}.` : ""} `;
+  }
+
+  setText(element, text) {
+    if (element.textContent !== text) element.textContent = text;
+  }
+}
+
+/** Returns instructions for buying a seat, by click or with the initial letter of a site. */
+function buyingInstructions({ scene, sites }) {
+  const letters = sites.filter(({ clients }) => clients.length).map(({ name }) => name[0].toUpperCase());
+  return scene.featured ? `Want a seat yourself? Click a customer, or press ${letters.join(" or ")}.` : "";
+}
+
+/** Returns a short description of the faults that are active at time `t`. */
+function describeFaultsAt({ faults, nodes, downtimes, sites, scene }, t) {
+  const active = faults.filter(({ from, until }) => from <= t && t < until);
+  const links = active.flatMap((fault) => fault.links);
+  const parts = [partitionSides({ links }, nodes).length > 1 ? "The network is partitioned" : links.length ? "One link is down" : "",
+    downtimes.some(({ from, until }) => from <= t && t < until) ? "a server is down" : ""].filter(Boolean);
+  if (parts.length) return `${parts.join(", and ")}.`.replace(/^a/, "A");
+  if (faults.some(({ until }) => until <= t)) return `All faults have ended. Who has seat ${scene.featured.purchases[0].seat}?`;
+  return `${sites.filter(({ clients }) => clients.length).map(({ name }) => name).join(" and ")} sell the same seats.`.replace(/^./, (letter) => letter.toUpperCase());
+}

@@ -1,0 +1,255 @@
+// The lesson pages: background, evidence, the student's prediction, and then the results. `#lessons` lists the lessons
+// and `#lesson=retry-storm` opens one. `&student=ID` gives a student individual runs and an answer file to submit.
+// `#case=NAME` opens a case.
+import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "./lesson_url.mjs";
+import { createElement } from "./page/elements.mjs";
+import { renderClaims, renderEvidenceChart } from "./report/evidence_charts.mjs";
+import { renderCase } from "./case.mjs";
+import { buildElement } from "./page/inspector.mjs";
+import { Player } from "./page/playback.mjs";
+import { createOverview } from "./page/overview.mjs";
+import { playbackStartTime } from "./page/playback_speed.mjs";
+import { View } from "./page/view.mjs";
+import { decodeRunsFromHtml } from "./ring_player.mjs";
+import { renderRequestChart } from "./report/request_chart.mjs";
+import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
+
+let engine;
+let main;
+/** The URL fragment being shown. Responses for an earlier fragment are ignored. */
+let currentHash;
+
+/** Replaces the playground with the lesson pages. `engineLocation` describes where `lessonEngine` runs. */
+export async function startLessons(lessonEngine, engineLocation) {
+  engine = lessonEngine;
+  main = createElement("main", { className: "lesson", id: "lesson" });
+  const listLink = createElement("a", { href: "#lessons", textContent: "All lessons" });
+  const playgroundLink = createElement("a", { href: "#", textContent: "Playground" });
+  const header = createElement("header", {}, createElement("h1", { textContent: "schism lessons" }), createElement("nav", {}, listLink, " \u00b7 ", playgroundLink),
+    createElement("p", { className: "faint", textContent: `Simulations run ${engineLocation}. No data is sent elsewhere.` }));
+  header.querySelector("nav").setAttribute("aria-label", "Site navigation");
+  document.body.replaceChildren(createElement("a", { className: "skip", href: "#lesson", textContent: "Skip to the lesson", onclick: skipToLesson }), header, main);
+  await Promise.all(["page/waterfall.css", "report/charts.css", "lesson.css"].map(loadStylesheet));
+  addEventListener("hashchange", () => isLessonHash(location.hash) && render());
+  await render();
+}
+
+/** Handles the skip link without changing the URL fragment, which identifies the lesson. */
+function skipToLesson(event) {
+  event.preventDefault();
+  main.tabIndex = -1;
+  main.focus();
+}
+
+const loadStylesheet = (href) => new Promise((loaded) => {
+  document.head.append(createElement("link", { rel: "stylesheet", href, onload: loaded, onerror: loaded }));
+});
+
+async function render() {
+  const [hash, params, progress] = [location.hash, parseLessonHash(location.hash), parseCaseHash(location.hash)];
+  currentHash = hash;
+  delete document.documentElement.dataset.ready;
+  // Keep a case visible while its next step loads.
+  if (!main.hasAttribute("aria-busy")) main.replaceChildren(createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }));
+  try {
+    const response = await engine.request(progress ? { ask: "case", ...progress } : params.lesson ? buildLessonRequest(params, "lesson") : { ask: "lessons" });
+    if (currentHash !== hash) return;
+    if (response.kind === "refused") throw new Error(response.message);
+    if (progress) renderCase(main, progress, response, advanceCase);
+    else if (params.lesson) renderLesson(params, response);
+    else renderLessonList(response);
+  } catch (error) {
+    if (currentHash !== hash) return;
+    main.replaceChildren(createElement("p", { className: "note bad", role: "alert", textContent: error.message }),
+      createElement("p", {}, createElement("a", { href: "#lessons", textContent: "All lessons" })));
+  }
+  document.documentElement.dataset.ready = "true";
+}
+
+/** Advances a case: stores the progress in the URL, renders it, and focuses the element with ID `focusId`. */
+async function advanceCase(progress, focusId) {
+  history.pushState(null, "", toCaseHash(progress));
+  main.setAttribute("aria-busy", "true");
+  await render();
+  main.removeAttribute("aria-busy");
+  document.getElementById(focusId)?.focus();
+}
+
+function renderLessonList({ lessons, cases }) {
+  document.title = "schism lessons";
+  const item = ({ name, title, questions }) => createElement("li", {}, createElement("a", { href: toLessonHash({ lesson: name }), textContent: title }),
+    createElement("div", { className: "faint", textContent: `${name}, ${questions} question${questions === 1 ? "" : "s"}` }));
+  main.replaceChildren(createElement("h2", { textContent: "How systems fail, and how to predict it" }),
+    createElement("div", { className: "text" }, createElement("p", { textContent: "Each lesson describes an incident and shows what an on-call engineer would see. Predict the outcome, then run the simulation." })),
+    createElement("ol", { className: "lessons" }, ...lessons.map(item)),
+    createElement("h2", { textContent: "What would you do?" }),
+    createElement("div", { className: "text" }, createElement("p", { textContent: "Each case starts with a symptom. Gather evidence within a time budget, name the cause, then choose a fix and run it." })),
+    createElement("ul", { className: "lessons cases" }, ...cases.map(caseItem)));
+}
+
+const caseItem = ({ name, title, minutes }) => createElement("li", {}, createElement("a", { href: toCaseHash({ case: name }), textContent: title }),
+  createElement("div", { className: "faint", textContent: `${name}, ${minutes} minutes` }));
+
+function renderLesson(params, lesson) {
+  document.title = `${lesson.title}: a lesson`;
+  const evidence = createElement("section", {}, createElement("h3", { textContent: "Evidence" }), ...lesson.evidence.map(renderEvidenceChart));
+  const background = createElement("section", { className: "text" }, ...renderParagraphs(lesson.setting));
+  const result = createElement("section", { id: "outcome", tabIndex: -1, hidden: true });
+  result.setAttribute("aria-label", "Results");
+  main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), background, evidence, renderPredictionForm(params, lesson, result), result);
+}
+
+/** Renders the student ID form. An ID selects individual runs and enables the answer file. */
+function renderStudentForm(params) {
+  const field = createElement("input", { id: "student", value: params.student ?? "", autocomplete: "off", spellcheck: false, size: 12 });
+  const form = createElement("form", { className: "who", noValidate: true },
+    createElement("label", {}, "Student ID (to submit): ", field), createElement("button", { type: "submit", textContent: "Use this ID" }),
+    createElement("span", { className: "faint", textContent: params.student ? "These runs are specific to your ID." : "Without an ID you can practise but not submit." }));
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    location.hash = toLessonHash({ lesson: params.lesson, student: field.value.trim() });
+  };
+  return form;
+}
+
+function renderPredictionForm(params, lesson, result) {
+  const fields = lesson.questions.map((question, at) => (question.choices.length ? choiceField(question, at) : numberField(question, at)));
+  const run = createElement("button", { type: "submit", textContent: "Predict, then run" });
+  const stop = createElement("button", { type: "button", textContent: "Stop", hidden: true, onclick: () => engine.stop() });
+  const state = createElement("span", { role: "status" });
+  const errorNote = createElement("p", { className: "note bad", role: "alert", hidden: true });
+  const form = createElement("form", { className: "predict", noValidate: true }, createElement("h3", { textContent: "What do you predict?" }),
+    ...fields.map(({ element }) => element), createElement("p", { className: "row go" }, run, stop, state), errorNote);
+  const showError = (message) => { errorNote.hidden = !message; errorNote.textContent = message ?? ""; };
+  form.onsubmit = async (event) => {
+    event.preventDefault();
+    const missing = fields.findIndex((field) => field.read() === null);
+    if (missing >= 0) {
+      showError(`Answer question ${missing + 1} first: the simulation runs only after you have made every prediction.`);
+      return fields[missing].focus();
+    }
+    showError(null);
+    const hash = currentHash;
+    const answer = fields.map((field) => field.read());
+    const lock = (on) => { fields.forEach(({ element }) => (element.disabled = on)); run.disabled = on; stop.hidden = !on; };
+    lock(true);
+    state.textContent = "Running every variant \u2026";
+    try {
+      const graded = await engine.request({ ...buildLessonRequest(params, "answer"), answer });
+      if (currentHash !== hash) return;
+      if (graded.kind === "refused") throw new Error(graded.message);
+      stop.hidden = true;
+      state.textContent = "Your prediction is recorded.";
+      renderOutcome(lesson, answer, graded, result);
+    } catch (error) {
+      lock(false);
+      state.textContent = error.name === "AbortError" ? "Stopped." : "";
+      showError(error.name === "AbortError" ? null : error.message);
+    }
+  };
+  return form;
+}
+
+function choiceField({ ask: prompt, choices }, at) {
+  const inputs = choices.map((_, number) => createElement("input", { type: "radio", name: `question-${at}`, value: CHOICE_LETTERS[number] }));
+  const lines = choices.map((text, number) => createElement("label", { className: "choice" }, inputs[number], createElement("span", { textContent: `${CHOICE_LETTERS[number]}) ${text}` })));
+  return {
+    element: createElement("fieldset", {}, createElement("legend", { textContent: `Question ${at + 1}` }), createElement("p", { textContent: prompt }), ...lines),
+    read: () => inputs.find(({ checked }) => checked)?.value ?? null,
+    focus: () => inputs[0].focus(),
+  };
+}
+
+function numberField({ ask: prompt, unit }, at) {
+  const slider = createElement("input", { type: "range", min: 0, max: 1000, step: unit === "%" ? 10 : 1, value: 500, className: "untouched" });
+  const number = createElement("input", { type: "number", min: 0, step: "any", id: `number-${at}` });
+  if (unit === "%") number.max = 100;
+  slider.setAttribute("aria-label", `Your answer to question ${at + 1}`);
+  slider.setAttribute("aria-valuetext", "no prediction yet");
+  const announce = (value) => {
+    slider.classList.remove("untouched");
+    slider.setAttribute("aria-valuetext", `${value} ${unit}`.trim());
+  };
+  slider.oninput = () => { number.value = sliderToValue(unit, Number(slider.value)); announce(number.value); };
+  number.oninput = () => { if (number.value !== "") { slider.value = valueToSlider(unit, Number(number.value)); announce(number.value); } };
+  return {
+    element: createElement("fieldset", {}, createElement("legend", { textContent: `Question ${at + 1}` }), createElement("p", { textContent: prompt }),
+      createElement("div", { className: "amount" }, slider, createElement("label", { htmlFor: number.id }, number, ` ${unit}`))),
+    read: () => (number.value.trim() === "" ? null : number.value.trim()),
+    focus: () => number.focus(),
+  };
+}
+
+function renderOutcome(lesson, answer, graded, result) {
+  const predictions = graded.asked_about.flatMap((about, at) => (about ? [{ claim: about[0], variant: about[1], value: Number(answer[at]) }] : []));
+  const others = graded.variants.map(({ name, what: description, evidence }) => createElement("details", {},
+    createElement("summary", { textContent: `${name}: ${description}` }), ...evidence.map(renderEvidenceChart)));
+  result.replaceChildren(
+    createElement("h3", { textContent: `Results: ${graded.score} of ${graded.judged.length} correct` }),
+    ...graded.judged.map((grade, at) => renderGradedQuestion(lesson.questions[at], grade, graded.reasons[at], at)),
+    ...(graded.film ? [renderAnimation(graded)] : []),
+    createElement("section", { className: "moral text" }, createElement("h3", { textContent: "Key points" }), ...renderParagraphs(graded.moral)),
+    ...renderSubmissionLink(graded),
+    createElement("details", { id: "claims" }, createElement("summary", { textContent: "All measurements, compared with the model's predictions" }), renderClaims(graded.claims, graded.variants, predictions)),
+    createElement("h3", { textContent: "Trace one request" }), ...renderVariantRequests(graded),
+    createElement("h3", { textContent: "Evidence for each variant" }), ...others,
+    createElement("h3", { textContent: "Assumptions" }), renderBullets(graded.assumptions),
+    createElement("h3", { textContent: "Modelled rather than executed" }), renderBullets(graded.modelled),
+    createElement("p", { className: "faint" }, "On the command line: ", createElement("code", { textContent: graded.command }),
+      `. Seed ${graded.seed}, target ${graded.target}, digest `, createElement("code", { textContent: graded.digest }), "."),
+  );
+  result.dataset.digest = graded.digest;
+  result.hidden = false;
+  result.focus({ preventScroll: true });
+  result.scrollIntoView({ block: "start" });
+}
+
+/** Renders the lesson's scenario as an animated ring diagram with a Play button. */
+function renderAnimation({ film: scenario, seed }) {
+  const [container, play] = [createElement("div", { className: "opening" }), createElement("button", { type: "button", textContent: "Play" })];
+  const request = { setting: { scenario, seed } };
+  const load = async () => {
+    const { title, systems } = await engine.request({ ask: "plan", ...request });
+    const runs = await decodeRunsFromHtml((await engine.request({ ask: "run", systems, ...request })).html);
+    const view = new View(Math.max(...runs.map(({ end }) => end)));
+    const overview = createOverview(container, { title, runs, view, heading: buildElement("h4") });
+    const player = new Player(view, overview, () => (play.textContent = player.playing ? "Pause" : "Play"));
+    view.set({ t: playbackStartTime(overview.highlights) });
+    view.onChange(() => overview.invalidate());
+    overview.fit();
+    play.onclick = () => player.toggle();
+  };
+  load().catch((error) => container.replaceChildren(`Cannot show the animation: ${error.message}`));
+  return createElement("section", { id: "film" }, createElement("h3", { textContent: "The same partition during the sale of one seat" }), container, createElement("p", { className: "go" }, play));
+}
+
+/** Renders the request chart of one variant at a time, with a menu to select the variant. */
+function renderVariantRequests({ variants, until_us }) {
+  const container = createElement("div", {});
+  const menu = createElement("select", { id: "variant" }, ...variants.map(({ name }) => createElement("option", { textContent: name })));
+  menu.onchange = () => container.replaceChildren(renderRequestChart(variants[menu.selectedIndex], until_us));
+  menu.onchange();
+  return [renderRequestChartHelp(), createElement("p", {}, createElement("label", {}, "Requests of ", menu)), container];
+}
+
+function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
+  const explanation = choices.length ? [] : [createElement("p", { textContent: grade.because })];
+  const lines = reasons.map((reason, number) => {
+    const [letter, mark] = [CHOICE_LETTERS[number], []];
+    if (letter === grade.solution) mark.push("correct");
+    if (letter === grade.answer) mark.push("your choice");
+    const label = mark.length ? `${letter}) (${mark.join(", ")}) ` : `${letter}) `;
+    return createElement("p", {}, createElement("b", { textContent: label }), `${choices[number]}. `, createElement("span", { className: "faint", textContent: reason }));
+  });
+  const verdict = grade.right ? "correct" : "incorrect";
+  return createElement("div", { className: `marked${grade.right ? " right" : ""}` },
+    createElement("p", {}, createElement("b", { textContent: `Question ${at + 1}: you answered ${`${grade.answer} ${unit}`.trim()}, which is ${verdict}.${grade.answer === grade.solution ? "" : ` The answer is ${grade.solution}.`}` })), ...explanation, ...lines);
+}
+
+/** Renders a download link for the answer file, which is identical to the one that the `lesson` command writes. */
+function renderSubmissionLink({ file }) {
+  if (!file) return [];
+  const href = URL.createObjectURL(new Blob([file.text], { type: "application/json" }));
+  return [createElement("p", { className: "handin" }, createElement("a", { href, download: file.name, id: "handin", textContent: `Save ${file.name}` }),
+    createElement("span", { className: "faint", textContent: " and submit it. Grading repeats the runs, and only your first answer counts." }))];
+}

@@ -1,0 +1,48 @@
+// Parses and builds the URL fragments of lessons and cases, and converts slider positions. Does not touch the DOM.
+
+/** Returns whether a URL fragment refers to the lesson list, a lesson or a case. */
+export const isLessonHash = (hash) => /^#(lessons?($|=)|case=)/.test(hash);
+
+/** Parses the lesson name, student ID and seed from a URL fragment. */
+export function parseLessonHash(hash) {
+  const fields = new URLSearchParams(hash.slice(1));
+  return { lesson: fields.get("lesson"), student: fields.get("student"), seed: fields.get("seed") };
+}
+
+/** Returns the URL fragment of a lesson. */
+export const toLessonHash = ({ lesson, student }) => `#lesson=${encodeURIComponent(lesson)}${student ? `&student=${encodeURIComponent(student)}` : ""}`;
+
+/** Parses a case and the student's progress from a URL fragment. Returns null if the fragment names no case. */
+export function parseCaseHash(hash) {
+  const fields = new URLSearchParams(hash.slice(1));
+  if (!fields.has("case")) return null;
+  const inquiries = (fields.get("asked") ?? "").split(",").filter(Boolean).map(Number);
+  const entries = ["seed", "cause", "fix"].filter((name) => fields.has(name)).map((name) => [name, fields.get(name)]);
+  return { case: fields.get("case"), asked: inquiries, ...Object.fromEntries(entries) };
+}
+
+/** Returns the URL fragment of a case, including the student's progress. */
+export function toCaseHash({ case: name, seed, asked: inquiries, cause, fix }) {
+  const entries = Object.entries({ case: name, seed, asked: inquiries?.join(","), cause, fix }).filter(([, value]) => value);
+  return `#${entries.map(([field, value]) => `${field}=${encodeURIComponent(value).replaceAll("%2C", ",")}`).join("&")}`;
+}
+
+/** Builds an engine request of the given kind for a lesson. A student ID takes precedence over a seed. */
+export function buildLessonRequest({ lesson, student, seed }, kind) {
+  const request = { ask: kind, lesson };
+  if (student) request.student = student;
+  else if (seed) request.seed = seed;
+  return request;
+}
+
+/**
+ * Range of a logarithmic slider, in powers of ten. It is fixed so that it does not reveal the magnitude of the answer.
+ */
+const SLIDER_DECADES = [-1, 5];
+
+/** Converts a slider position (0 to 1000) to a value. Percentages are linear; other units are logarithmic. */
+export const sliderToValue = (unit, position) => (unit === "%" ? position / 10
+  : Number((10 ** (SLIDER_DECADES[0] + ((SLIDER_DECADES[1] - SLIDER_DECADES[0]) * position) / 1000)).toPrecision(2)));
+/** Converts a value to a slider position (0 to 1000). The inverse of `sliderToValue`. */
+export const valueToSlider = (unit, value) => Math.round(Math.min(1000, Math.max(0, unit === "%" ? value * 10
+  : ((Math.log10(Math.max(value, 10 ** SLIDER_DECADES[0])) - SLIDER_DECADES[0]) / (SLIDER_DECADES[1] - SLIDER_DECADES[0])) * 1000)));

@@ -1,0 +1,463 @@
+// Entry point of the playground: connects the ring player, the configuration form, the network diagram and the results.
+import { availableActions, crashLeaderAction } from "./fault_actions.mjs";
+import * as engines from "./engine.mjs";
+import { isLessonHash } from "./lesson_url.mjs";
+import { startLessons } from "./lesson.mjs";
+import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
+import { drawNetwork } from "./network_diagram.mjs";
+import {
+  buildRunRequest, createConfig, faultsOf, faultTemplates, forkConfig, formatShortSeconds, isBeforeFork, isEdited,
+  sitesOf, stoppingKinds, toEngineConfig, withFault, withoutFault, withPurchase, withSite,
+} from "./run_config.mjs";
+import { commonEventPrefix, createRingPlayer, decodeRunsFromHtml, isMotionAllowed } from "./ring_player.mjs";
+
+const byId = (id) => document.getElementById(id);
+const createElement = (name, properties = {}, ...children) => {
+  const element = Object.assign(document.createElement(name), properties);
+  element.append(...children);
+  return element;
+};
+
+const isNative = document.documentElement.dataset.engine === "native";
+const engine = isNative ? engines.createNativeEngine() : engines.createWasmEngine();
+let catalogue;
+/** The fault templates of each menu, keyed by the menu's element ID. */
+let menus;
+let config;
+/** Every run so far, with its configuration, the engine's response, and the URLs of its report and scenario file. */
+const runs = [];
+/** The run shown in the ring player. */
+let currentRun = null;
+let ringPlayer;
+
+const faultStartMs = () => Math.round(Number(byId("at-s").value) * 1000);
+const faultDurationMs = () => Math.max(1, Math.round(Number(byId("for-s").value) * 1000));
+
+function showError(message) {
+  byId("refused").hidden = !message;
+  byId("refused").textContent = message ?? "";
+  // Also show the error beside the ring player, because the form is below the fold.
+  byId("told").textContent = message ?? "";
+  return false;
+}
+
+/** Applies an edit to the configuration and has the engine validate it. Shows the result or the error. */
+function applyEdit(edit) {
+  showError(null);
+  try {
+    config = edit(config);
+    refreshPlan();
+  } catch (error) {
+    showError(error.message);
+  }
+  renderForm();
+}
+
+const pluralize = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+function renderForm() {
+  const { plan } = config;
+  // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
+  const [title, description] = isEdited(config) ? [config.title ?? `${plan.scenario}, edited`, ""] : [plan.title, plan.story];
+  byId("title").textContent = `${title}. ${plan.duration_ms / 1000} simulated seconds, ${plan.operations} operations.`;
+  byId("story-text").replaceChildren(...description.trim().split(/\n\s*\n/).map((text) => createElement("p", { textContent: text })));
+  byId("story").hidden = !description.trim();
+  byId("at").max = plan.duration_ms;
+  byId("at").value = faultStartMs();
+  renderSites();
+  byId("systems").querySelectorAll("input").forEach((box) => (box.checked = config.systems.includes(box.value)));
+  const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value).fault;
+  const handlers = { onLink: (a, b) => addFault(chosen("link-kind")(a, b)), onNode: (name) => addFault(chosen("node-kind")(name)) };
+  const faulty = drawNetwork(byId("network"), config, faultStartMs(), handlers);
+  const count = faulty.links.size + faulty.nodes.size;
+  byId("picture").textContent = `At ${formatShortSeconds(faultStartMs())}: ${count === 0 ? "no active faults" : `${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`}.`;
+  renderFaults();
+  updateUrl();
+  byId("forking").hidden = !config.fork;
+  if (config.fork) {
+    const leaveButton = createElement("button", { type: "button", textContent: "Leave the fork", onclick: () => applyEdit((current) => ({ ...current, fork: null })) });
+    byId("forking").replaceChildren(`A fork at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `, leaveButton);
+  }
+}
+
+const addFault = (fault) => applyEdit((current) => withFault(current, { at_ms: faultStartMs(), for_ms: faultDurationMs(), ...fault }, stoppingKinds(catalogue.kinds)));
+
+function renderSites() {
+  // Do not replace a field while the user is typing in it.
+  if (document.activeElement?.closest("#sites")) return;
+  const fields = sitesOf(config).flatMap((site, index) => ["nodes", "clients"].map((field) => {
+    const input = createElement("input", { type: "number", min: 0, max: 20, value: site[field], id: `${field}-${index}` });
+    input.onchange = () => applyEdit((current) => withSite(current, index, { [field]: Math.max(0, Math.round(Number(input.value))) }));
+    return createElement("label", {}, `${site.name} ${field} `, input);
+  }));
+  byId("sites").replaceChildren(...fields);
+}
+
+function renderSystems() {
+  byId("systems").replaceChildren(...catalogue.systems.map((system) => {
+    const box = createElement("input", { type: "checkbox", value: system });
+    box.onchange = () => applyEdit((current) => ({
+      ...current,
+      systems: catalogue.systems.filter((name) => (name === system ? box.checked : current.systems.includes(name))),
+    }));
+    return createElement("label", {}, box, ` ${system}`);
+  }));
+}
+
+function renderFaults() {
+  byId("faults").replaceChildren(...faultsOf(config).map((fault, index) => {
+    // Show the kind and start time until the engine has returned a description.
+    const description = fault.words ?? `${fault.fault.replace("_", " ")}, from ${formatShortSeconds(fault.at_ms)}`;
+    const remove = createElement("button", { type: "button", textContent: "Remove", disabled: isBeforeFork(config, fault) });
+    remove.setAttribute("aria-label", `Remove: ${description}`);
+    remove.onclick = () => applyEdit((current) => withoutFault(current, index));
+    const show = createElement("button", { type: "button", className: "link", textContent: description });
+    show.onclick = () => goTo(fault.at_ms);
+    return createElement("li", {}, show, " ", remove);
+  }));
+}
+
+function goTo(ms) {
+  byId("at-s").value = ms / 1000;
+  renderForm();
+}
+
+function selectScenario(name) {
+  const plan = catalogue.scenarios.find(({ scenario }) => scenario === name);
+  config = createConfig(plan, byId("seed").value.trim() || "0");
+  if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
+  showError(null);
+  // A scenario's nemesis generates its faults from the seed.
+  refreshPlan();
+  if (plan.faults[0]) byId("at-s").value = plan.faults[0].at_ms / 1000;
+  renderForm();
+}
+
+/**
+ * Requests the plan of the current configuration, with its generated faults and their descriptions. Returns whether the
+ * configuration is valid and still current.
+ */
+async function refreshPlan() {
+  const requested = config;
+  // Ignore an engine failure here: the next run fails too and reports it.
+  const plan = await engine.request({ ask: "plan", setting: toEngineConfig(requested) }).catch(() => null);
+  if (config !== requested || !plan) return false;
+  if (plan.kind === "refused") {
+    showError(plan.message);
+    return false;
+  }
+  const { faults } = plan;
+  const title = isEdited(config) ? plan.title : null;
+  config = config.faults ? { ...config, faults, title } : { ...config, title, plan: { ...config.plan, faults } };
+  renderForm();
+  return true;
+}
+
+async function openScenarioFile(file) {
+  const toml = await file.text();
+  const seed = byId("seed").value.trim() || "0";
+  const plan = await engine.request({ ask: "plan", setting: { toml, seed } });
+  if (plan.kind === "refused") return showError(plan.message);
+  const previousSystems = config.systems;
+  config = createConfig(plan, seed, toml);
+  if (config.systems.length === 0) config.systems = previousSystems;
+  showError(null);
+  renderForm();
+}
+
+const createBlobUrl = (text, type) => URL.createObjectURL(new Blob([text], { type }));
+
+const isBusy = () => "busy" in document.documentElement.dataset;
+
+async function submitRun() {
+  // Cancel any run in progress, such as the initial one.
+  while (isBusy()) {
+    engine.stop();
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+  config = { ...config, seed: byId("seed").value.trim() || "0" };
+  if (!(await executeRun(config, buildRunRequest(config)))) return;
+  byId("result").focus({ preventScroll: true });
+  byId("result").scrollIntoView({ block: "start" });
+}
+
+/**
+ * Executes a run and shows the result. `display` holds options for the ring player. Returns whether the run completed.
+ * The initial run (`isInitial`) leaves the Run button enabled.
+ */
+async function executeRun(runConfig, request, display = {}, isInitial = false) {
+  showError(null);
+  setBusy(true, isInitial);
+  const startTime = performance.now();
+  try {
+    const response = await engine.request(request);
+    if (response.kind === "refused") return showError(response.message);
+    await addRun(runConfig, response, performance.now() - startTime, display);
+    return true;
+  } catch (error) {
+    return showError(error.name === "AbortError" ? "Stopped." : `The engine failed: ${error.message}`);
+  } finally {
+    setBusy(false);
+  }
+}
+
+/** Stores and shows a completed run. `duration` is in ms, or null for the run recorded at build time. */
+async function addRun(runConfig, response, duration, display) {
+  const [url, file] = [createBlobUrl(response.html, "text/html"), createBlobUrl(response.toml, "application/toml")];
+  const link = await encodeShareLink(toEngineConfig(runConfig), runConfig.systems);
+  runs.push({ config: runConfig, answer: response, url, file, duration, link });
+  await showRun(runs.length - 1, display);
+}
+
+function setBusy(busy, isInitial = false) {
+  byId("run").disabled = busy && !isInitial;
+  byId("kill-leader").disabled = busy || !currentRun;
+  byId("stop").hidden = !busy;
+  byId("state").textContent = busy ? "running" : "";
+  document.documentElement.toggleAttribute("data-busy", busy);
+  byId("told").textContent = busy ? "running" : byId("told").textContent.replace(/^running$/, "");
+}
+
+const VERDICT_SYMBOLS = { pass: "\u2713", violation: "\u2717", inconclusive: "?" };
+
+/** Shows a stored run in the results section and in the ring player. */
+function showRun(index, display = { t: ringPlayer.view.t }) {
+  const { config: runConfig, answer: response, url, file, duration } = runs[index];
+  byId("result").hidden = false;
+  byId("runs").replaceChildren(...runs.map(({ config }, other) => {
+    const name = `${other + 1}. ${config.plan.scenario}, seed ${config.seed}${config.fork ? `, forked at ${formatShortSeconds(config.fork.at_ms)}` : ""}`;
+    const tab = createElement("button", { type: "button", textContent: name, onclick: () => { loadConfig(runs[other].config); showRun(other); } });
+    tab.setAttribute("aria-pressed", String(other === index));
+    return tab;
+  }));
+  byId("verdicts").replaceChildren(...response.outcomes.map((outcome) => {
+    const found = outcome.violations[0]?.certificate.sentence ?? (outcome.inconclusive[0] || "every check passed.");
+    const item = createElement("li", { className: outcome.verdict }, createElement("b", { textContent: `${VERDICT_SYMBOLS[outcome.verdict]} ${outcome.system}` }));
+    const sentence = found.replace(/\.?$/, ".");
+    item.append(` ${outcome.verdict}: ${sentence} ${pluralize(outcome.acked, "operation")} acknowledged, ${outcome.unknown} unknown. `);
+    item.append(createElement("code", { textContent: outcome.digest, title: "digest" }));
+    item.dataset.system = outcome.system;
+    item.dataset.digest = outcome.digest;
+    return item;
+  }));
+  byId("partings").textContent = response.partings.map(({ system, shared_events, at_ns }) => at_ns === null
+    ? `${system}: all ${shared_events} events are identical.`
+    : `${system}: the same ${shared_events} events until ${formatShortSeconds(at_ns / 1e6)}, where the fork diverges.`).join(" ");
+  Object.assign(byId("save"), { href: file, download: response.file });
+  byId("whole").href = url;
+  byId("command").textContent = response.command;
+  byId("fork-at").value = faultStartMs() / 1000;
+  byId("fork-at").max = runConfig.plan.duration_ms / 1000;
+  setViewerUrl(url);
+  byId("parity").textContent = `${duration === null ? "Recorded at build time on" : `${(duration / 1000).toFixed(1)} s on`} ${response.target}. ${parity}`;
+  byId("fork").onclick = () => {
+    const ms = Math.round(Number(byId("fork-at").value) * 1000);
+    loadConfig(forkConfig({ ...runConfig, fork: null }, ms));
+    goTo(ms);
+    byId("setting").scrollIntoView({ block: "start" });
+    byId("at-s").focus({ preventScroll: true });
+  };
+  return showInRingPlayer(runs[index], display);
+}
+
+/** Sets the URL of the embedded viewer. The report can be large, so it loads only when it scrolls into view. */
+function setViewerUrl(url) {
+  byId("page").dataset.url = url;
+  if (byId("page").getAttribute("src")) byId("page").src = url;
+}
+
+/** Shows a run in the ring player, unless another run is selected while it is being decoded. */
+async function showInRingPlayer(run, display) {
+  const before = currentRun && { run: currentRun, decoded: ringPlayer.runs };
+  currentRun = run;
+  // The run recorded at build time is already showing.
+  if (display.isAlreadyShown) return updateUrl();
+  const decoded = await decodeRunsFromHtml(run.answer.html);
+  if (currentRun !== run) return;
+  const { config: runConfig, answer: response } = run;
+  // Feature the seat that the user bought last.
+  ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: runConfig.purchases?.at(-1).key, ...display });
+  if (runConfig.fork && !response.partings.length && before) byId("partings").textContent = describeCommonPrefixes(before.decoded, decoded);
+  updateUrl();
+}
+
+const runTitle = (runConfig) => (runConfig.fork ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
+  : isEdited(runConfig) ? runConfig.title ?? `${runConfig.plan.scenario}, edited` : runConfig.plan.title);
+
+/** Describes, for each system, how long two runs are identical. */
+const describeCommonPrefixes = (before, after) => after.map((run, index) => {
+  const shared = before[index]?.system === run.system ? commonEventPrefix(before[index], run) : null;
+  return shared ? `${run.system}: the same ${shared.events} events until ${formatShortSeconds(shared.until)}. ` : "";
+}).join("");
+
+/** Loads a configuration into the form. */
+function loadConfig(next) {
+  config = next;
+  byId("seed").value = next.seed;
+  byId("scenario").value = next.toml ? "" : next.plan.scenario;
+  renderForm();
+}
+
+/** Forks the current run at time `ms` by applying an action, and resumes playback from there. */
+async function forkCurrentRun({ edit }, ms) {
+  if (!currentRun) return;
+  let fork;
+  try {
+    fork = edit(forkConfig({ ...currentRun.config, fork: null }, ms));
+  } catch (error) {
+    return showError(error.message);
+  }
+  // Add a history entry, so that Back returns to the original run.
+  isNewEntry = true;
+  loadConfig(fork);
+  if (!(await refreshPlan())) return;
+  // Compute the common prefix here, because the engine would have to repeat the original run.
+  await executeRun(config, buildRunRequest({ ...config, fork: null }), { t: ms, autoplay: true });
+}
+
+/** Whether the next URL update adds a history entry, and a counter that identifies the latest update. */
+let [isNewEntry, urlVersion] = [false, 0];
+
+/** Writes the configuration and the current time to the URL. */
+async function updateUrl() {
+  if (isLessonHash(location.hash) || !currentRun) return;
+  urlVersion += 1;
+  const version = urlVersion;
+  const hash = await encodeShareLink(toEngineConfig(config), config.systems, ringPlayer.headline.isAsking ? null : ringPlayer.view.t);
+  if (version !== urlVersion) return;
+  if (hash !== location.hash) history[isNewEntry ? "pushState" : "replaceState"](null, "", hash);
+  isNewEntry = false;
+}
+
+/** Builds the configuration for a parsed link. Missing fields take their values from the catalogue. */
+async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases }) {
+  const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
+  if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
+  const plan = toml ? await engine.request({ ask: "plan", setting: { toml, seed } }) : known ?? catalogue.scenarios[0];
+  if (plan.kind === "refused") throw new Error(plan.message);
+  const config = createConfig(plan, seed, toml);
+  if (systems?.length) config.systems = systems;
+  if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
+  return { ...config, sites: sites ?? null, faults: faults ?? null, purchases: purchases ?? null };
+}
+
+/** Shows the run that the URL specifies, executing it unless it is already stored. */
+async function openLink(recorded = null) {
+  if (isLessonHash(location.hash)) return;
+  let [params, linkConfig, linkError] = [{}, null, null];
+  try {
+    params = await decodeShareLink(location.hash);
+    linkConfig = await configFromLink(params);
+  } catch (error) {
+    [params, linkConfig, linkError] = [{}, await configFromLink({}), error.message];
+  }
+  loadConfig(linkConfig);
+  const { faults } = linkConfig.faults ? linkConfig : linkConfig.plan;
+  if (faults[0]) byId("at-s").value = faults[0].at_ms / 1000;
+  const display = { t: params.t ?? null, autoplay: params.t === undefined && isMotionAllowed(), isAsking: params.t === undefined };
+  const link = await encodeShareLink(toEngineConfig(linkConfig), linkConfig.systems);
+  const index = runs.findIndex((run) => run.link === link);
+  if (index >= 0) {
+    loadConfig(runs[index].config);
+    return showRun(index, display);
+  }
+  if (recorded?.link === link) {
+    await addRun(linkConfig, recorded.answer, null, { isAlreadyShown: true });
+    return setBusy(false);
+  }
+  ringPlayer.showPlaceholder(runTitle(linkConfig), sitesOf(linkConfig), linkConfig.systems, linkConfig.plan.duration_ms, "Running the simulation.");
+  setBusy(true, true);
+  document.documentElement.dataset.ready = "true";
+  // Ignore edits made in the meantime, which are not part of the link.
+  const runConfig = (await refreshPlan()) ? config : linkConfig;
+  await executeRun(runConfig, buildRunRequest(runConfig), display, true);
+  if (linkError) showError(`${linkError} Showing \`${linkConfig.plan.scenario}\` instead.`);
+}
+
+/** Shows the run recorded at build time, so that the page has content before the engine loads. Returns it, or null. */
+async function showRecordedRun() {
+  if (isNative || location.hash) return null;
+  const found = await fetch("opening.json").then((response) => (response.ok ? response.json() : null)).catch(() => null);
+  if (!found || location.hash) return null;
+  ringPlayer.show(found.title, await decodeRunsFromHtml(found.answer.html), { autoplay: isMotionAllowed(), isAsking: true });
+  return found;
+}
+
+let parity = "";
+
+/** Returns a sentence that states whether WebAssembly runs are known to match native runs. */
+async function describeParity() {
+  if (isNative) return "";
+  const report = await fetch("parity.json").then((response) => (response.ok ? response.json() : null)).catch(() => null);
+  if (!report) return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
+  const { tested, different } = report;
+  return different.length === 0
+    ? `For this build, all ${tested} tested WebAssembly runs have the same digests as the native runs.`
+    : `For this build, ${different.length} of ${tested} runs in WebAssembly differ from the native runs of the same seed: ${different.join(", ")}.`;
+}
+
+function installListeners() {
+  byId("scenario").onchange = () => selectScenario(byId("scenario").value);
+  byId("kill-leader").onclick = () => {
+    const ms = Math.ceil(ringPlayer.view.t);
+    ringPlayer.player.stop();
+    forkCurrentRun(crashLeaderAction(ms, catalogue.kinds), ms);
+  };
+  addEventListener("popstate", () => openLink());
+  new IntersectionObserver((entries) => {
+    const { url } = byId("page").dataset;
+    if (entries.at(-1).isIntersecting && url && byId("page").getAttribute("src") !== url) byId("page").src = url;
+  }).observe(byId("page"));
+  byId("seed").onchange = () => { config = { ...config, seed: byId("seed").value.trim() || "0" }; refreshPlan(); };
+  byId("open").onchange = async () => { if (byId("open").files[0]) await openScenarioFile(byId("open").files[0]); byId("open").value = ""; };
+  byId("at").oninput = () => goTo(Number(byId("at").value));
+  byId("at-s").oninput = renderForm;
+  byId("reset").onclick = () => applyEdit((current) => {
+    if (current.fork) throw new Error("leave the fork first");
+    return { ...current, faults: null };
+  });
+  byId("clear").onclick = () => applyEdit((current) => ({ ...current, faults: faultsOf(current).filter((fault) => isBeforeFork(current, fault)) }));
+  byId("setting").onsubmit = (event) => { event.preventDefault(); submitRun(); };
+  byId("stop").onclick = () => engine.stop();
+  byId("instant").onclick = () => {
+    // The viewer uses milliseconds, and the field uses seconds.
+    const t = byId("page").contentWindow?.schism?.view.t;
+    if (t !== undefined && t !== null) byId("fork-at").value = (t / 1000).toFixed(3);
+  };
+}
+
+async function start() {
+  const engineLocation = isNative ? "on this machine" : "in this tab, as WebAssembly";
+  const showsLessons = isLessonHash(location.hash);
+  addEventListener("hashchange", () => isLessonHash(location.hash) !== showsLessons && location.reload());
+  if (showsLessons) return startLessons(engine, engineLocation);
+  ringPlayer = createRingPlayer({
+    // Offer no actions while the engine is loading or busy.
+    getActions: (run, target, ms) => (byId("kill-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds))
+      .map((action) => ({ label: action.label, act: () => forkCurrentRun(action, ms) })),
+    onBuy: (client, key, ms) => {
+      if (!byId("kill-leader").disabled) forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
+    },
+    onSeek: () => updateUrl(),
+  });
+  installListeners();
+  const recorded = showRecordedRun();
+  try {
+    catalogue = await engine.request({ ask: "catalogue" });
+  } catch (error) {
+    byId("engine").textContent = `Cannot start the engine: ${error.message}`;
+    return;
+  }
+  parity = await describeParity();
+  byId("engine").textContent = `schism ${catalogue.version} runs ${engineLocation}. No data is sent elsewhere.`;
+  byId("scenario").replaceChildren(...catalogue.scenarios.map(({ scenario }) => createElement("option", { textContent: scenario })));
+  menus = { "link-kind": faultTemplates(catalogue.kinds, "link"), "node-kind": faultTemplates(catalogue.kinds, "node") };
+  for (const [id, templates] of Object.entries(menus)) {
+    byId(id).replaceChildren(...templates.map(({ label }) => createElement("option", { textContent: label })));
+  }
+  renderSystems();
+  await openLink(await recorded);
+  document.documentElement.dataset.ready = "true";
+}
+
+start();

@@ -1,0 +1,124 @@
+// The network diagram of the configuration form. Every node and link is a button.
+import { activeFaultsAt, sitesWithNodeNames } from "./run_config.mjs";
+
+const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
+const [BOX, GAP, TOP] = [{ width: 210, pad: 24 }, 150, 34];
+/** Rotation between the rings of successive sites, in radians, so that no node lies on a link between two others. */
+const SITE_ROTATION = 0.35;
+
+function svgElement(name, attributes = {}, text = "") {
+  const element = document.createElementNS(SVG_NAMESPACE, name);
+  for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
+  if (text) element.textContent = text;
+  return element;
+}
+
+/** Wraps shapes in a button that responds to clicks, Enter and Space. */
+function button(label, className, shapes, onActivate) {
+  const group = svgElement("g", { class: className, role: "button", tabindex: 0, "aria-label": label });
+  group.append(svgElement("title", {}, label), ...shapes);
+  group.addEventListener("click", onActivate);
+  group.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" && event.key !== " ") return;
+    event.preventDefault();
+    onActivate();
+  });
+  return group;
+}
+
+/**
+ * Computes the positions of sites and nodes. Two sites are placed side by side and more on a ring, so that no link
+ * hides another. Each site's nodes form a ring of their own.
+ */
+export function layoutNetwork(sites) {
+  const max = Math.max(1, ...sites.map(({ names }) => names.length));
+  const radius = max === 1 ? 0 : Math.max(42, max * 13);
+  const isRing = sites.length > 2;
+  const box = isRing ? { width: 2 * radius + 110, height: 2 * radius + 60 } : { width: BOX.width, height: 2 * radius + 2 * BOX.pad + 40 };
+  const [radiusX, radiusY] = isRing ? [sites.length * (box.width / 3.2), sites.length * (box.height / 3.2) + 30] : [0, 0];
+  const positions = new Map();
+  const boxes = sites.map((site, index) => {
+    const siteAngle = (2 * Math.PI * index) / sites.length - Math.PI / 2;
+    const middle = isRing
+      ? { x: 10 + box.width / 2 + radiusX * (1 + Math.cos(siteAngle)), y: TOP + box.height / 2 + radiusY * (1 + Math.sin(siteAngle)) }
+      : { x: 10 + index * (box.width + GAP) + box.width / 2, y: TOP + box.height / 2 };
+    site.names.forEach((name, number) => {
+      const angle = (2 * Math.PI * number) / site.names.length - Math.PI / 2 + SITE_ROTATION * (index + 1);
+      const distance = site.names.length === 1 ? 0 : radius;
+      positions.set(name, { x: middle.x + distance * Math.cos(angle), y: middle.y + distance * Math.sin(angle), site: site.name });
+    });
+    return { ...site, x: middle.x - box.width / 2, y: middle.y - box.height / 2, ...box };
+  });
+  const width = Math.max(...boxes.map(({ x }) => x), 0) + box.width + 10;
+  const height = Math.max(...boxes.map(({ y }) => y), 0) + box.height + 12;
+  return { boxes, positions, width, height };
+}
+
+/** Returns the points of a polygon around a line, wide enough to be a touch target. */
+function hitArea({ x1, y1, x2, y2 }) {
+  const length = Math.hypot(x2 - x1, y2 - y1) || 1;
+  const [dx, dy] = [((y1 - y2) / length) * 7, ((x2 - x1) / length) * 7];
+  return [[x1 + dx, y1 + dy], [x2 + dx, y2 + dy], [x2 - dx, y2 - dy], [x1 - dx, y1 - dy]].map((point) => point.join()).join(" ");
+}
+
+/** Returns every unordered pair of items. */
+function pairs(list) {
+  return list.flatMap((a, index) => list.slice(index + 1).map((b) => [a, b]));
+}
+
+/**
+ * Draws the network at time `at_ms` and returns the faulty links and nodes. Clicks call `onLink(a, b)` or
+ * `onNode(name)`.
+ */
+export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
+  const focused = document.activeElement?.getAttribute("aria-label");
+  const { boxes, positions, width, height } = layoutNetwork(sitesWithNodeNames(config));
+  const faulty = activeFaultsAt(config, at_ms);
+  // If every site has one node, the node links already are the site links.
+  const between = boxes.some(({ names }) => names.length > 1) ? pairs(boxes) : [];
+  const beside = boxes.length === 2;
+  const perRow = Math.max(1, Math.floor(width / 134));
+  const rows = beside ? 0 : Math.ceil(between.length / perRow);
+  svg.setAttribute("viewBox", `0 0 ${width} ${height + rows * 34}`);
+  svg.replaceChildren();
+  for (const box of boxes) {
+    svg.append(svgElement("rect", { class: "site", x: box.x, y: box.y, width: box.width, height: box.height, rx: 10 }));
+    const clients = box.clients ? `, ${box.clients} client${box.clients > 1 ? "s" : ""}` : "";
+    svg.append(svgElement("text", { class: "site-name", x: box.x + 6, y: box.y - 8 }, `${box.name}${clients}`));
+  }
+  // Add one button per pair of sites, for all links between them.
+  for (const [index, [a, b]] of between.entries()) {
+    const y = beside ? a.y + a.height - 18 : height + 16 + 34 * Math.floor(index / perRow);
+    const x = beside ? (a.x + a.width + b.x) / 2 : 70 + (index % perRow) * 134;
+    const name = `${a.name} \u2013 ${b.name}`;
+    const shapes = [
+      svgElement("rect", { x: x - 62, y: y - 13, width: 124, height: 26, rx: 13 }),
+      svgElement("text", { x, y: y + 4 }, name),
+    ];
+    // The accessible name must contain the visible label (WCAG 2.5.3).
+    svg.append(button(`the link ${name}`, "between", shapes, () => onLink(a.name, b.name)));
+  }
+  for (const [a, b] of pairs([...positions.keys()])) {
+    const [from, to] = [positions.get(a), positions.get(b)];
+    const fault = faulty.links.get([a, b].sort().join(" "));
+    const line = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
+    const shapes = [svgElement("polygon", { points: hitArea(line), class: "hit" }), svgElement("line", { ...line, class: "wire" })];
+    if (fault) {
+      const [x, y] = [(from.x + to.x) / 2, (from.y + to.y) / 2];
+      shapes.push(svgElement("path", { class: "cross", d: `M${x - 5} ${y - 5}l10 10m0-10l-10 10` }));
+    }
+    const label = `the link ${a} to ${b}${fault ? `, ${fault.fault.replace("_", " ")}` : ""}`;
+    svg.append(button(label, fault ? "link broken" : "link", shapes, () => onLink(a, b)));
+  }
+  for (const [name, { x, y }] of positions) {
+    const fault = faulty.nodes.get(name);
+    const shapes = [svgElement("circle", { cx: x, cy: y, r: 17 }), svgElement("text", { x, y: y + 5 }, name)];
+    if (fault) shapes.push(svgElement("path", { class: "cross", d: `M${x - 13} ${y - 13}l26 26m0-26l-26 26` }));
+    const label = `the node ${name}${fault ? `, ${fault.fault.replace("_", " ")}` : ""}`;
+    svg.append(button(label, fault ? "node broken" : "node", shapes, () => onNode(name)));
+  }
+  // Redrawing replaced the focused element, so focus its replacement.
+  const base = focused?.split(",")[0];
+  if (base) [...svg.querySelectorAll("[role=button]")].find((item) => item.getAttribute("aria-label").split(",")[0] === base)?.focus();
+  return faulty;
+}

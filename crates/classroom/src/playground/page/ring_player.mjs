@@ -1,0 +1,189 @@
+// The ring player at the top of the playground: ring diagrams, playback controls, and the action menu of nodes and
+// links.
+import { inflate } from "./page/decode.mjs";
+import { isMotionAllowed, Player } from "./page/playback.mjs";
+import { buildElement } from "./page/inspector.mjs";
+import { buildRun } from "./page/run_model.mjs";
+import { createOverview, withRingIndexes } from "./page/overview.mjs";
+import { adjacentStepTime, playbackStartTime, SLOW_MOTION_SPEED, stepTimes, stillFrameTime } from "./page/playback_speed.mjs";
+import { isClientAvailable, seatOnSaleAt } from "./page/seat_sale.mjs";
+import { placeholderRun } from "./page/ring_scene.mjs";
+import { View } from "./page/view.mjs";
+import { Headline } from "./headline.mjs";
+
+export { isMotionAllowed };
+
+const byId = (id) => document.getElementById(id);
+
+/** Decodes the runs embedded in an HTML report returned by the engine. */
+export async function decodeRunsFromHtml(html) {
+  const data = /<script type="text\/plain" id="data">([^<]*)</.exec(html)[1];
+  const page = JSON.parse(await inflate(data));
+  return page.systems.map((raw, index) => withRingIndexes(buildRun(page, raw, index)));
+}
+
+/** Returns the number of leading events that two runs share, and the time in ms of the first difference. */
+export function commonEventPrefix({ events: a }, { events: b }) {
+  const same = (i) => a.t[i] === b.t[i] && a.host[i] === b.host[i] && a.template(i) === b.template(i)
+    && Object.keys(a.tables[a.name(i)].columns).every((field) => HASH_FIELDS.has(field) || a.field(i, field) === b.field(i, field));
+  const min = Math.min(a.count, b.count);
+  let i = 0;
+  while (i < min && same(i)) i += 1;
+  return { events: i, until: Math.min(a.t[i] ?? Infinity, b.t[i] ?? Infinity) };
+}
+
+/** Fields whose hashes are renumbered per run, and so cannot be compared between runs. */
+const HASH_FIELDS = new Set(["payload", "outcome", "state"]);
+
+/**
+ * Creates the ring player.
+ *
+ * `getActions(run, target, ms)` returns the actions on a node or link as `{ label, act }`. `onBuy(client, key, ms)` is
+ * called when the user makes a customer request a seat. `onSeek(ms)` is called whenever playback or seeking stops.
+ */
+export function createRingPlayer({ getActions, onBuy, onSeek }) {
+  const [play, slow, time, now, all] = ["play", "slow", "time", "now", "all-messages"].map(byId);
+  const ringPlayer = { view: new View(1), runs: [], overview: null, steps: null };
+  ringPlayer.player = new Player(ringPlayer.view, { highlights: [], endTime: Infinity }, () => {
+    play.textContent = ringPlayer.player.playing ? "Pause" : "Play";
+    if (ringPlayer.player.playing) ringPlayer.headline.skip(ringPlayer.view.t);
+    else onSeek(ringPlayer.view.t);
+  });
+  ringPlayer.headline = new Headline(() => ringPlayer.player.start());
+  const updateClock = () => {
+    time.value = String(Math.round(ringPlayer.view.t));
+    now.textContent = `${(ringPlayer.view.t / 1000).toFixed(3)} s`;
+    time.setAttribute("aria-valuetext", now.textContent);
+  };
+  const follow = (view) => view.onChange(() => {
+    ringPlayer.overview?.invalidate();
+    ringPlayer.headline.follow(view.t);
+    updateClock();
+  });
+  const buy = (client) => {
+    const ms = Math.ceil(ringPlayer.view.t);
+    ringPlayer.player.stop();
+    onBuy(client, seatOnSaleAt(ringPlayer.runs, ms), ms);
+  };
+  const onSelect = (run, target, position) => {
+    if (target.client !== undefined) return buy(target.client);
+    const actions = getActions(run, target, Math.ceil(ringPlayer.view.t));
+    if (actions.length) openMenu(ringPlayer, actions, targetName(run, target), position);
+  };
+
+  /** Makes an available customer request a seat, at the site whose name starts with `letter`. */
+  ringPlayer.buyAt = (letter) => {
+    const [run] = ringPlayer.runs;
+    const site = run?.scene.featured && run.sites.find(({ name, clients }) => clients.length && name.startsWith(letter));
+    if (site) buy(site.clients.find((client) => isClientAvailable(ringPlayer.runs, client, ringPlayer.view.t)) ?? site.clients[0]);
+  };
+
+  /**
+   * Shows runs from time `t`, or from the start of playback. With `isAsking`, first asks for a prediction if one
+   * applies.
+   */
+  ringPlayer.show = (title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) => {
+    closeMenu();
+    ringPlayer.player.stop();
+    const view = new View(Math.max(...runs.map(({ end }) => end)));
+    const isPlaceholder = runs.some(({ note }) => note);
+    Object.assign(ringPlayer, { runs, view, steps: null });
+    ringPlayer.overview = createOverview(byId("opening"), { title, runs, view, seat, onSelect: isPlaceholder ? null : onSelect, heading: ringPlayer.headline.container });
+    const { highlights, endTime } = ringPlayer.overview;
+    Object.assign(ringPlayer.player, { view, highlights, endTime });
+    time.max = String(Math.ceil(view.end));
+    const isAnimated = isMotionAllowed() || endTime < Infinity;
+    view.set({ t: t ?? (isPlaceholder ? 0 : isAnimated ? playbackStartTime(highlights) : stillFrameTime(runs, highlights)), speed: selectedSpeed(), routine: isPressed(all) });
+    ringPlayer.headline.show(runs, title, { endTime, t: view.t, isAsking });
+    follow(view);
+    ringPlayer.overview.fit();
+    updateClock();
+    if (autoplay && !isPlaceholder && !ringPlayer.headline.isAsking) ringPlayer.player.start();
+  };
+  /** Shows the hosts of runs that have not finished yet. */
+  ringPlayer.showPlaceholder = (title, sites, systems, end, note) => ringPlayer.show(title, systems.map((system) => withRingIndexes(placeholderRun(system, sites, end, note))));
+  ringPlayer.step = (direction) => {
+    ringPlayer.player.stop();
+    ringPlayer.headline.skip(ringPlayer.view.t);
+    ringPlayer.steps ??= stepTimes(ringPlayer.runs);
+    ringPlayer.view.go(adjacentStepTime(ringPlayer.steps, ringPlayer.view.t, direction));
+    onSeek(ringPlayer.view.t);
+  };
+  const isPressed = (button) => button.getAttribute("aria-pressed") === "true";
+  const selectedSpeed = () => (isPressed(slow) ? SLOW_MOTION_SPEED : null);
+  all.onclick = () => {
+    all.setAttribute("aria-pressed", String(!isPressed(all)));
+    ringPlayer.view.set({ routine: isPressed(all) });
+  };
+  play.onclick = () => ringPlayer.player.toggle();
+  slow.onclick = () => {
+    slow.setAttribute("aria-pressed", String(!selectedSpeed()));
+    ringPlayer.view.set({ speed: selectedSpeed() });
+    ringPlayer.player.start();
+  };
+  byId("step").onclick = () => ringPlayer.step(1);
+  time.oninput = () => {
+    // Read the slider first, because stopping playback resets it to the current time.
+    const t = Number(time.value);
+    ringPlayer.player.stop();
+    ringPlayer.headline.skip(t);
+    ringPlayer.view.go(t);
+  };
+  time.onchange = () => onSeek(ringPlayer.view.t);
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => ringPlayer.overview?.fit());
+  document.addEventListener("keydown", (event) => handleKey(event, ringPlayer));
+  return ringPlayer;
+}
+
+function handleKey(event, ringPlayer) {
+  if (event.key === "Escape") closeMenu();
+  if (event.ctrlKey || event.metaKey || event.altKey || !(event.target === document.body || event.target.closest("#first"))) return;
+  if (/^[1-4]$/.test(event.key)) return ringPlayer.headline.choose(Number(event.key) - 1);
+  if (/^[a-z]$/.test(event.key)) return ringPlayer.buyAt(event.key);
+  const act = { " ": () => ringPlayer.player.toggle(), ArrowRight: () => ringPlayer.step(1), ArrowLeft: () => ringPlayer.step(-1) }[event.key];
+  // Buttons and the slider handle these keys themselves.
+  if (!act || event.target.closest("button, input")) return;
+  event.preventDefault();
+  act();
+}
+
+const targetName = (run, { node, link }) => (link ? `the link ${link.map(run.name).join(" \u2013 ")}` : run.name(node));
+
+/** The playback state and the focus at the time the menu opened, which are restored when it closes. */
+let menuState = null;
+
+function openMenu(ringPlayer, actions, title, position) {
+  closeMenu();
+  menuState = { ringPlayer, wasPlaying: ringPlayer.player.playing, focus: document.activeElement };
+  ringPlayer.player.stop();
+  const menu = byId("acts");
+  const buttons = actions.map(({ label, act }) => buildElement("button", {
+    type: "button",
+    onclick: () => {
+      const { wasPlaying } = menuState;
+      menuState = null;
+      menu.hidden = true;
+      act(wasPlaying);
+    },
+  }, label));
+  menu.replaceChildren(buildElement("p", {}, `${title}, from ${byId("now").textContent}`), ...buttons, buildElement("button", { type: "button", class: "link", onclick: closeMenu }, "Cancel"));
+  menu.hidden = false;
+  const [width, height] = [menu.offsetWidth, menu.offsetHeight];
+  const left = Math.min(Math.max(8, position.x - width / 2), innerWidth - width - 8);
+  const top = Math.min(Math.max(8, position.y + 8), innerHeight - height - 8);
+  Object.assign(menu.style, { left: `${left}px`, top: `${top}px` });
+  menu.querySelector("button").focus();
+}
+
+function closeMenu() {
+  if (!menuState) return;
+  const { ringPlayer, wasPlaying, focus } = menuState;
+  menuState = null;
+  byId("acts").hidden = true;
+  focus?.focus?.({ preventScroll: true });
+  if (wasPlaying) ringPlayer.player.start();
+}
+
+document.addEventListener("pointerdown", ({ target }) => {
+  if (!target.closest("#acts")) closeMenu();
+});

@@ -1,0 +1,159 @@
+// The playground's run configuration: plain data, and pure functions that edit it. Does not touch the DOM.
+
+/**
+ * Returns the faults that a click on a link or node (`targetType`) can inject, as `{ label, fault(a, b) }`. `kinds` are
+ * the fault kinds from the engine's catalogue. Faults that stop a node come first.
+ */
+export function faultTemplates(kinds, targetType) {
+  const order = ["stopped", "unable", "able"];
+  const instantiate = (template, targets) => {
+    if (typeof template === "string") return targets[template] ?? template;
+    if (Array.isArray(template)) return template.map((item) => instantiate(item, targets));
+    if (template === null || typeof template !== "object") return template;
+    return Object.fromEntries(Object.entries(template).map(([key, value]) => [key, instantiate(value, targets)]));
+  };
+  const sorted = [...kinds].sort((a, b) => order.indexOf(a.leaves) - order.indexOf(b.leaves));
+  return sorted.flatMap((kind) => kind.clicks).filter((click) => click.on === targetType).map(({ words: label, fault }) => ({
+    label,
+    fault: (a, b) => instantiate(fault, { "{a}": a, "{b}": b }),
+  }));
+}
+
+/** Returns the names of the fault kinds that stop a node. While one is active, another has no effect on that node. */
+export const stoppingKinds = (kinds) => new Set(kinds.filter(({ leaves: impact }) => impact === "stopped").map(({ name }) => name));
+
+/** Returns a fault without the fields that the engine derived, in the form that the engine accepts. */
+export const withoutDerivedFields = ({ words: description, links, nodes, ...fault }) => fault;
+
+/** Creates the unedited configuration of a scenario plan. `title` is set once the configuration has been edited. */
+export function createConfig(plan, seed, toml) {
+  return { plan, toml, seed, sites: null, faults: null, purchases: null, title: null, systems: [...plan.systems], fork: null };
+}
+
+/** Returns the faults of a configuration: the edited ones, or else the scenario's. */
+export const faultsOf = (config) => config.faults ?? config.plan.faults;
+
+/** Returns the sites of a configuration: the edited ones, or else the scenario's. */
+export const sitesOf = (config) => config.sites ?? config.plan.sites;
+
+/** Returns the sites with the names of their nodes. Nodes are numbered consecutively across sites. */
+export function sitesWithNodeNames(config) {
+  let number = 0;
+  return sitesOf(config).map((site) => ({
+    ...site,
+    names: Array.from({ length: site.nodes }, () => `n${(number += 1)}`),
+  }));
+}
+
+/**
+ * Returns whether a configuration differs from its scenario, whose title, description and expectations then do not
+ * apply.
+ */
+export const isEdited = (config) => config.sites !== null || config.faults !== null || config.purchases !== null;
+
+const byStartTime = (a, b) => a.at_ms - b.at_ms;
+const endOf = ({ at_ms, for_ms }) => (for_ms === undefined || for_ms === null ? Infinity : at_ms + for_ms);
+const hasSameEffect = (a, b, stoppingKindNames) => {
+  const effectKey = ({ at_ms, for_ms, ...fields }) => JSON.stringify(Object.entries(withoutDerivedFields(fields)).sort());
+  // A role is resolved during the run, and may refer to a different node each time.
+  if (isRole(a.target) || isRole(b.target)) return false;
+  return stoppingKindNames.has(a.fault) && stoppingKindNames.has(b.fault) ? a.target === b.target : effectKey(a) === effectKey(b);
+};
+const isRole = (target) => target?.startsWith("@") ?? false;
+
+/** Returns an existing fault that has the same effect as `fault` and overlaps it in time, if there is one. */
+function findOverlappingFault(config, fault, stoppingKindNames) {
+  return faultsOf(config).find((other) => hasSameEffect(fault, other, stoppingKindNames) && fault.at_ms < endOf(other) && other.at_ms < endOf(fault));
+}
+
+/**
+ * Returns the configuration with `fault` added. `stoppingKindNames` is the result of `stoppingKinds`.
+ *
+ * @throws {Error} If the fault starts before the fork point, or overlaps a fault with the same effect.
+ */
+export function withFault(config, fault, stoppingKindNames) {
+  if (config.fork && fault.at_ms < config.fork.at_ms) {
+    throw new Error(`cannot add a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
+  }
+  const other = findOverlappingFault(config, fault, stoppingKindNames);
+  if (other) {
+    const until = endOf(other) === Infinity ? "the end" : formatShortSeconds(endOf(other));
+    const conflict = stoppingKindNames.has(fault.fault) ? `${fault.target} is already stopped` : "the same fault is already active";
+    throw new Error(`${conflict} from ${formatShortSeconds(other.at_ms)} to ${until} (${other.fault.replaceAll("_", " ")}): remove that fault or choose another time`);
+  }
+  return { ...config, faults: [...faultsOf(config).map(withoutDerivedFields), fault].sort(byStartTime) };
+}
+
+/** Returns the configuration with a purchase, `{ at_ms, client, key }`, added. */
+export const withPurchase = (config, purchase) => ({ ...config, purchases: [...(config.purchases ?? []), purchase] });
+
+/** Returns whether a fault starts before the fork point and therefore cannot be removed. */
+export const isBeforeFork = (config, fault) => Boolean(config.fork && fault.at_ms < config.fork.at_ms);
+
+/**
+ * Returns the configuration without the fault at `index`.
+ *
+ * @throws {Error} If the fault starts before the fork point.
+ */
+export function withoutFault(config, index) {
+  if (isBeforeFork(config, faultsOf(config)[index])) {
+    throw new Error("cannot remove a fault that starts before the fork");
+  }
+  return { ...config, faults: faultsOf(config).map(withoutDerivedFields).filter((_, other) => other !== index) };
+}
+
+/**
+ * Returns the configuration with the fault at `index` ending at `at_ms`. The fault may start before the fork point.
+ *
+ * @throws {Error} If `at_ms` is before the fork point.
+ */
+export function withFaultEnd(config, index, at_ms) {
+  if (config.fork && at_ms < config.fork.at_ms) throw new Error(`cannot end a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
+  const faults = faultsOf(config).map(withoutDerivedFields);
+  return { ...config, faults: faults.map((fault, other) => (other === index ? { ...fault, for_ms: at_ms - fault.at_ms } : fault)) };
+}
+
+/** Returns the configuration with a different number of nodes or clients at the site `index`. */
+export function withSite(config, index, change) {
+  const sites = sitesOf(config).map((site, other) => (other === index ? { ...site, ...change } : site));
+  return { ...config, sites };
+}
+
+/** Converts a configuration to the form that the engine accepts. */
+export function toEngineConfig(config) {
+  const result = { seed: config.seed };
+  if (config.toml) result.toml = config.toml;
+  else result.scenario = config.plan.scenario;
+  if (config.sites) result.sites = config.sites;
+  if (config.faults) result.faults = config.faults.map(withoutDerivedFields);
+  if (config.purchases) result.purchases = config.purchases;
+  return result;
+}
+
+/** Builds the engine request that runs a configuration. */
+export function buildRunRequest(config) {
+  const request = { ask: "run", setting: toEngineConfig(config), systems: config.systems };
+  if (config.fork) request.fork_of = config.fork.original;
+  return request;
+}
+
+/** Returns a fork of the configuration, in which only faults that start at `at_ms` or later can be changed. */
+export const forkConfig = (config, at_ms) => ({ ...config, fork: { at_ms, original: toEngineConfig(config) } });
+
+/** Formats milliseconds as seconds, without trailing zeros. */
+export const formatShortSeconds = (ms) => `${(ms / 1000).toFixed(3).replace(/\.?0+$/, "")} s`;
+
+/**
+ * Returns the links (keyed by their sorted node names) and nodes that have an active fault at `at_ms`. Faults that the
+ * engine has not yet resolved are omitted.
+ */
+export function activeFaultsAt(config, at_ms) {
+  const links = new Map();
+  const nodes = new Map();
+  for (const fault of faultsOf(config)) {
+    if (at_ms < fault.at_ms || at_ms >= endOf(fault)) continue;
+    for (const ends of fault.links ?? []) links.set([...ends].sort().join(" "), fault);
+    for (const node of fault.nodes ?? []) nodes.set(node, fault);
+  }
+  return { links, nodes };
+}

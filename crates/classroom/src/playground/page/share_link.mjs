@@ -1,0 +1,75 @@
+// Converts a run configuration to and from a URL fragment, so that a link reproduces a run.
+//
+//   #run=split-brain&seed=7&systems=raft,dual-primary&sites=[...]&faults=[...]&t=8.45
+//
+// `sites` and `faults` are present if they differ from the scenario's, and `purchases` if users made any. A scenario
+// loaded from a file is stored, compressed, in `toml`. `t` is the current time in seconds. A bare name such as
+// `#split-brain` selects a scenario.
+import { isLessonHash } from "./lesson_url.mjs";
+
+const encodeBase64Url = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""))
+  .replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
+const decodeBase64Url = (text) => Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (character) => character.charCodeAt(0));
+const pipeBytes = async (bytes, stream) => new Uint8Array(await new Response(new Blob([bytes]).stream().pipeThrough(stream)).arrayBuffer());
+
+const compress = async (text) => encodeBase64Url(await pipeBytes(new TextEncoder().encode(text), new CompressionStream("deflate-raw")));
+const decompress = async (text) => new TextDecoder().decode(await pipeBytes(decodeBase64Url(text), new DecompressionStream("deflate-raw")));
+
+/** Returns the URL fragment for a configuration (as returned by `toEngineConfig`), its systems, and a time in ms. */
+export async function encodeShareLink({ scenario, toml, seed, sites, faults, purchases }, systems, t = null) {
+  const parts = toml ? [["toml", await compress(toml)]] : [["run", scenario]];
+  parts.push(["seed", String(seed)], ["systems", systems.join()]);
+  if (sites) parts.push(["sites", JSON.stringify(sites)]);
+  if (faults) parts.push(["faults", JSON.stringify(faults)]);
+  if (purchases) parts.push(["purchases", JSON.stringify(purchases)]);
+  if (t !== null) parts.push(["t", String(Math.round(t) / 1000)]);
+  // Commas need no escaping in a fragment.
+  return `#${parts.map(([name, value]) => `${name}=${encodeURIComponent(value).replaceAll("%2C", ",")}`).join("&")}`;
+}
+
+/**
+ * Parses a URL fragment into `{ scenario | toml, seed, systems, sites, faults, purchases, t }`. Absent fields are
+ * undefined.
+ *
+ * @throws {Error} If the fragment is malformed. The message is suitable for display.
+ */
+export async function decodeShareLink(hash) {
+  const text = hash.replace(/^#/, "");
+  if (!text || isLessonHash(hash)) return {};
+  if (!text.includes("=")) return { scenario: decodeParam("the scenario", text) };
+  const params = new Map(text.split("&").map((part) => part.split("=")).map(([name, ...value]) => [name, decodeParam(name, value.join("="))]));
+  const t = Number(params.get("t")) * 1000;
+  return {
+    scenario: params.get("run"),
+    toml: params.has("toml") ? await decompress(params.get("toml")).catch(() => throwInvalidParam("toml", "invalid compressed data")) : undefined,
+    seed: params.get("seed"),
+    systems: params.get("systems")?.split(",").filter(Boolean),
+    sites: parseListParam(params, "sites"),
+    faults: parseListParam(params, "faults"),
+    purchases: parseListParam(params, "purchases"),
+    t: params.get("t") && Number.isFinite(t) ? t : undefined,
+  };
+}
+
+function decodeParam(name, text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return throwInvalidParam(name, "invalid percent-encoding");
+  }
+}
+
+function parseListParam(params, name) {
+  if (!params.has(name)) return undefined;
+  try {
+    const list = JSON.parse(params.get(name));
+    if (Array.isArray(list) && list.every((item) => item !== null && typeof item === "object")) return list;
+  } catch {
+    // Reported below.
+  }
+  return throwInvalidParam(name, "expected a JSON array of objects");
+}
+
+function throwInvalidParam(name, reason) {
+  throw new Error(`cannot read \`${name}\` in this link (${reason}): check that the link was copied completely`);
+}

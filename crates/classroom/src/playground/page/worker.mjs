@@ -1,0 +1,22 @@
+// Runs the engine in a web worker, so that a long run does not block the page and can be cancelled.
+import { callEngine } from "./wasm.mjs";
+
+const compiled = fetch("schism-engine.wasm").then(async (response) => {
+  if (!response.ok) throw new Error(`schism-engine.wasm: ${response.status} ${response.statusText}`);
+  // Avoid `compileStreaming`, which fails if a server does not send the type `application/wasm`.
+  return WebAssembly.compile(await response.arrayBuffer());
+});
+// The next request reports the error. Until then, it must not count as an unhandled rejection.
+compiled.catch(() => {});
+
+// Handle requests strictly in order, because responses carry no request ID.
+let last = Promise.resolve();
+onmessage = ({ data }) => {
+  last = last.then(async () => {
+    try {
+      postMessage({ answer: await callEngine(await compiled, data) });
+    } catch (error) {
+      postMessage({ error: String(error.message ?? error) });
+    }
+  });
+};

@@ -1,0 +1,238 @@
+//! The scenario, seed and edits that the page asks to run.
+
+use schism::fault::model::Fault;
+use schism::fault::timeline::max_flap_transitions;
+use schism::kv::Key;
+use schism::rng::seeds::parse_seed;
+use schism::run::System;
+use schism::scenario::{self, Scenario, ScriptedOp, Site};
+use serde::Deserialize;
+
+/// Limits per request, chosen so that a browser tab or a teacher's laptop finishes a run in seconds.
+mod limits {
+    /// The maximum simulated duration.
+    pub(crate) const MAX_DURATION_MS: u64 = 120_000;
+    pub(crate) const MAX_OPERATIONS: u32 = 10_000;
+    pub(crate) const MAX_NODES: usize = 9;
+    pub(crate) const MAX_CLIENTS: usize = 64;
+    pub(crate) const MAX_FAULTS: usize = 200;
+    /// The maximum number of systems in one comparison.
+    pub(crate) const MAX_SYSTEMS: usize = 7;
+    /// The maximum number of keys. Every node stores all keys, and each is checked separately.
+    pub(crate) const MAX_KEYS: u32 = 1_000;
+    /// The maximum number of faults that target individual messages.
+    pub(crate) const MAX_MESSAGE_FAULTS: usize = 10_000;
+    /// The maximum election timeout. A run waits for up to ten of them before it gives up.
+    pub(crate) const MAX_ELECTION_TIMEOUT_MS: u64 = 30_000;
+    /// The maximum number of state changes of flapping links.
+    pub(crate) const MAX_FLAPS: u64 = 10_000;
+}
+
+/// The maximum size of a request. Allows for a fork and its original, each a recording with the maximum number of
+/// operations, message faults and faults, and a long description.
+pub(crate) const MAX_REQUEST_BYTES: usize =
+    2 * (64 * (limits::MAX_OPERATIONS as usize + limits::MAX_MESSAGE_FAULTS) + 512 * limits::MAX_FAULTS + (64 << 10));
+
+const EDITED_SUFFIX: &str = "-changed";
+/// The file name shown in errors for scenario text that comes from the page.
+const SOURCE_NAME: &str = "the playground";
+
+/// The configuration of a playground run: a scenario, a seed and optional edits.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlaygroundRunConfig {
+    /// The name of a built-in scenario.
+    #[serde(default)]
+    scenario: Option<String>,
+    /// The contents of a scenario file, as an alternative to `scenario`.
+    #[serde(default)]
+    toml: Option<String>,
+    /// The seed of the run.
+    seed: JsonSeed,
+    /// Sites that replace those of the scenario.
+    #[serde(default)]
+    sites: Option<Vec<Site>>,
+    /// Faults that replace the scenario's faults and nemesis.
+    #[serde(default)]
+    faults: Option<Vec<Fault>>,
+    /// Additional purchases. Valid only for a sale workload.
+    #[serde(default)]
+    purchases: Option<Vec<Purchase>>,
+}
+
+/// A request to buy a seat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Purchase {
+    /// The simulated time of the request.
+    at_ms: u64,
+    /// The index of the client.
+    client: u32,
+    /// The index of the seat.
+    key: u32,
+}
+
+/// A seed in JSON. Strings are accepted because JavaScript integers are exact only up to 2^53.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(untagged)]
+pub enum JsonSeed {
+    /// A JSON number.
+    Number(u64),
+    /// A string in any format that the command line accepts.
+    Text(String),
+}
+
+impl JsonSeed {
+    /// Returns the seed as an integer.
+    ///
+    /// # Errors
+    /// Returns an error if the string is not a valid seed.
+    pub(crate) fn to_u64(&self) -> Result<u64, String> {
+        match self {
+            JsonSeed::Number(seed) => Ok(*seed),
+            JsonSeed::Text(text) => parse_seed(text).map_err(|error| error.to_string()),
+        }
+    }
+}
+
+impl PlaygroundRunConfig {
+    /// Returns the seed.
+    ///
+    /// # Errors
+    /// Returns an error if the seed is invalid.
+    pub(crate) fn seed(&self) -> Result<u64, String> {
+        self.seed.to_u64()
+    }
+
+    /// Returns `true` unless this is an unmodified built-in scenario.
+    pub(crate) fn is_custom(&self) -> bool {
+        self.toml.is_some() || self.is_edited()
+    }
+
+    fn is_edited(&self) -> bool {
+        self.sites.is_some() || self.faults.is_some() || self.purchases.is_some()
+    }
+
+    /// Returns the scenario with the edits applied. An edited scenario gets a title that lists the edits, and loses its
+    /// description and expectations.
+    ///
+    /// # Errors
+    /// Returns an error message if the scenario is unknown, invalid or too large.
+    pub(crate) fn scenario(&self) -> Result<Scenario, String> {
+        let scenario = match (&self.scenario, &self.toml) {
+            // Accept only names: a path would let a browser read local files.
+            (Some(name), None) => scenario::find_built_in(name).ok_or_else(|| {
+                let all: Vec<&str> = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
+                format!("unknown scenario `{name}`; expected one of {}", all.join(", "))
+            })?,
+            (None, Some(text)) => Scenario::parse(SOURCE_NAME, text).map_err(|error| error.to_plain_text())?,
+            _ => return Err("expected exactly one of `scenario` and `toml`".into()),
+        };
+        let mut scenario = scenario.prefer_fast();
+        if self.is_edited() {
+            self.apply_edits(&mut scenario)?;
+            scenario.validate().map_err(|error| error.to_plain_text())?;
+        }
+        check_limits(&scenario)?;
+        Ok(scenario)
+    }
+
+    fn apply_edits(&self, scenario: &mut Scenario) -> Result<(), String> {
+        if let Some(sites) = &self.sites {
+            scenario.sites.clone_from(sites);
+        }
+        if let Some(purchases) = &self.purchases {
+            *scenario = with_purchases(scenario, self.seed()?, purchases)?;
+        }
+        if let Some(faults) = &self.faults {
+            match &mut scenario.explicit {
+                Some(explicit) => explicit.schedule.clone_from(faults),
+                None => scenario.faults.clone_from(faults),
+            }
+            scenario.nemesis = None;
+        }
+        scenario.expect.clear();
+        scenario.coverage.clear();
+        scenario.description.clear();
+        let changed = [
+            (self.sites.is_some(), "another cluster"),
+            (self.faults.is_some(), "other faults"),
+            (self.purchases.is_some(), "more customers"),
+        ];
+        let changed: Vec<&str> =
+            changed.into_iter().filter(|(is_edited, _)| *is_edited).map(|(_, label)| label).collect();
+        let base = scenario.name.strip_suffix(EDITED_SUFFIX).unwrap_or(&scenario.name).to_owned();
+        scenario.title = format!("{base} with {}", changed.join(" and "));
+        scenario.name = base + EDITED_SUFFIX;
+        Ok(())
+    }
+}
+
+/// Returns a sale with additional purchases. IDs are assigned in time order, so the run is unchanged up to the first
+/// new purchase.
+fn with_purchases(scenario: &Scenario, seed: u64, purchases: &[Purchase]) -> Result<Scenario, String> {
+    let workload = &scenario.workload;
+    if !workload.sale {
+        return Err(format!("`{}` is not a sale scenario", scenario.name));
+    }
+    if let Some(purchase) = purchases.iter().find(|purchase| purchase.key >= workload.keys) {
+        return Err(format!("unknown seat {}; expected 0 to {}", purchase.key, workload.keys - 1));
+    }
+    let mut sale = scenario.to_explicit(System::RAFT.name(), seed);
+    let explicit = sale.explicit.as_mut().expect("a materialized scenario is explicit");
+    let to_op =
+        |added: &Purchase| ScriptedOp::purchase(0, added.client, added.at_ms.saturating_mul(1000), Key(added.key));
+    explicit.script.extend(purchases.iter().map(to_op));
+    explicit.script.sort_by_key(|op| op.at_us);
+    for (op, id) in explicit.script.iter_mut().zip(1..) {
+        *op = ScriptedOp::purchase(id, op.client, op.at_us, op.op.key());
+    }
+    Ok(sale)
+}
+
+fn check_limits(scenario: &Scenario) -> Result<(), String> {
+    let nodes: usize = scenario.sites.iter().map(|site| usize::from(site.nodes)).sum();
+    let clients: usize = scenario.sites.iter().map(|site| usize::from(site.clients)).sum();
+    let explicit = scenario.explicit.as_ref();
+    let operations = explicit.map_or(u64::from(scenario.workload.operations), |explicit| explicit.script.len() as u64);
+    let schedule = explicit.map_or(&scenario.faults, |explicit| &explicit.schedule);
+    let generated = scenario.nemesis.as_ref().map_or(0, |nemesis| nemesis.faults as usize);
+    let faults = explicit.map_or(scenario.faults.len() + generated, |explicit| explicit.schedule.len());
+    let message_faults = explicit.and_then(|explicit| explicit.message_faults.as_ref()).map_or(0, Vec::len);
+    let sizes = [
+        (scenario.timing.duration_ms / 1000, limits::MAX_DURATION_MS / 1000, "simulated seconds"),
+        (operations, u64::from(limits::MAX_OPERATIONS), "operations"),
+        (nodes as u64, limits::MAX_NODES as u64, "nodes"),
+        (clients as u64, limits::MAX_CLIENTS as u64, "clients"),
+        (faults as u64, limits::MAX_FAULTS as u64, "faults"),
+        (u64::from(scenario.workload.keys), u64::from(limits::MAX_KEYS), "keys"),
+        (message_faults as u64, limits::MAX_MESSAGE_FAULTS as u64, "message faults"),
+        (scenario.timing.election_max_ms / 1000, limits::MAX_ELECTION_TIMEOUT_MS / 1000, "seconds of election timeout"),
+        (max_flap_transitions(schedule, scenario.timing.duration_ms), limits::MAX_FLAPS, "flapping link transitions"),
+    ];
+    match sizes.iter().find(|(size, max, _)| size > max) {
+        Some((size, max, unit)) => Err(format!(
+            "{size} {unit} exceed the playground's limit of {max}; save the scenario and run it from the \
+             command line"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Parses a list of system names.
+///
+/// # Errors
+/// Returns an error if the list is empty, too long, or contains an unknown name.
+pub(crate) fn parse_systems(names: &[String]) -> Result<Vec<System>, String> {
+    if names.is_empty() {
+        return Err("choose at least one system".into());
+    }
+    if names.len() > limits::MAX_SYSTEMS {
+        return Err(format!("{} systems exceed the limit of {}", names.len(), limits::MAX_SYSTEMS));
+    }
+    let parse = |name: &String| {
+        name.parse::<System>()
+            .map_err(|_| format!("unknown system `{name}`; expected one of {}", System::names().join(", ")))
+    };
+    names.iter().map(parse).collect()
+}

@@ -1,0 +1,22 @@
+// Entry point of a lesson's HTML report: decodes the embedded data and draws the charts.
+import { inflate } from "../page/decode.mjs";
+import { createElement } from "../page/elements.mjs";
+import { renderClaims, renderEvidenceChart } from "./evidence_charts.mjs";
+import { renderRequestChart } from "./request_chart.mjs";
+
+async function start() {
+  const report = JSON.parse(await inflate(document.getElementById("data").textContent));
+  document.getElementById("claims").replaceChildren(renderClaims(report.claims, report.variants));
+  document.getElementById("lives").replaceChildren(...report.variants.map((variant) => renderRequestChart(variant, report.until_us)));
+  const evidence = report.variants.map(({ name, what: description, evidence: tables }) => createElement("details", {},
+    createElement("summary", { textContent: `${name}: ${description}` }), ...tables.map(renderEvidenceChart)));
+  if (evidence.length > 0) evidence[0].open = true;
+  document.getElementById("evidence").replaceChildren(...evidence);
+  document.documentElement.dataset.ready = "true";
+}
+
+start().catch((error) => {
+  const failed = document.getElementById("failed");
+  failed.hidden = false;
+  failed.textContent = `Cannot draw the charts: ${error.message}`;
+});

@@ -1,0 +1,106 @@
+// Chart of a run's requests: latency and offered load over time, and the waterfall of the selected request.
+import { createElement, createSvgElement } from "../page/elements.mjs";
+import { decodeRequests, formatMicros, latencyOf, renderWaterfall } from "../page/waterfall.mjs";
+
+/** Counts the served and unserved requests in each of `bins` equal intervals of `0..until`, by issue time. */
+export function binRequests(requests, until, bins) {
+  const counts = Array.from({ length: bins }, () => ({ served: 0, unserved: 0 }));
+  for (const request of requests) {
+    const bin = Math.min(bins - 1, Math.floor((request.at / until) * bins));
+    counts[bin][isServed(request) ? "served" : "unserved"] += 1;
+  }
+  return counts;
+}
+
+/** Returns whether a request was served. An unknown result counts as not served. */
+const isServed = ({ served }) => served === true;
+
+const PLOT_LEFT = 52;
+const LATENCY_PLOT_HEIGHT = 190;
+const LOAD_PLOT_HEIGHT = 70;
+
+/** Renders the interactive request chart of a run. `until` is the end of the time axis, in microseconds. */
+export function renderRequestChart(run, until) {
+  const all = decodeRequests(run.lives);
+  const svg = createSvgElement("svg", { class: "requests", role: "img" });
+  const details = createElement("div", { className: "life" });
+  details.setAttribute("aria-live", "polite");
+  const container = createElement("div", { className: "follow" });
+  let selected = slowest(all);
+  const number = createElement("input", { type: "number", min: 1, max: all.length, value: selected + 1 });
+  const select = (next) => {
+    if (!Number.isInteger(next)) return;
+    selected = Math.max(0, Math.min(all.length - 1, next));
+    number.value = selected + 1;
+    draw();
+    details.replaceChildren(...renderWaterfall(all[selected]));
+  };
+  number.onchange = () => select(Number(number.value) - 1);
+  const button = (text, getIndex) => createElement("button", { type: "button", textContent: text, onclick: () => select(getIndex()) });
+  const controls = createElement("p", { className: "row" }, createElement("label", {}, "Request ", number, ` of ${all.length}`),
+    button("Earlier", () => selected - 1), button("Later", () => selected + 1), button("Slowest", () => slowest(all)), button("Median", () => median(all)));
+  const draw = () => drawRequests(svg, all, all[selected], until);
+  svg.onclick = (event) => {
+    const box = svg.getBoundingClientRect();
+    select(nearestRequest(svg.scale, all, event.clientX - box.left, event.clientY - box.top));
+  };
+  new ResizeObserver(draw).observe(svg);
+  container.append(createElement("h4", { textContent: `${run.name}: ${run.what}` }), svg, controls, details);
+  if (all.length > 0) select(selected);
+  return container;
+}
+
+const byLatency = (all) => [...all].sort((a, b) => latencyOf(a) - latencyOf(b));
+const slowest = (all) => byLatency(all).at(-1)?.number ?? 0;
+const median = (all) => byLatency(all)[Math.floor(all.length / 2)]?.number ?? 0;
+
+/** Returns the chart's scales: linear in time, and logarithmic in latency between two powers of ten. */
+export function createRequestScale(all, until, width) {
+  const latencies = all.map(latencyOf).filter((us) => us > 0);
+  // Avoid `Math.min(...latencies)`: a run can have more requests than a call can have arguments.
+  const low = Math.floor(Math.log10(latencies.reduce((min, us) => Math.min(min, us), 1e6)));
+  const high = Math.max(low + 1, Math.ceil(Math.log10(latencies.reduce((max, us) => Math.max(max, us), 10))));
+  const right = Math.max(PLOT_LEFT + 40, width - 8);
+  const x = (us) => PLOT_LEFT + ((right - PLOT_LEFT) * us) / until;
+  const y = (us) => LATENCY_PLOT_HEIGHT - 22 - ((LATENCY_PLOT_HEIGHT - 34) * (Math.log10(Math.max(us, 10 ** low)) - low)) / (high - low);
+  return { x, y, low, high, right };
+}
+
+function nearestRequest({ x, y }, all, left, top) {
+  const distance = (request) => (x(request.at) - left) ** 2 + (y(latencyOf(request)) - top) ** 2;
+  return all.reduce((best, request) => (distance(request) < distance(best) ? request : best), all[0]).number;
+}
+
+function drawRequests(svg, all, selected, until) {
+  const width = svg.clientWidth || 640;
+  const scale = createRequestScale(all, until, width);
+  svg.scale = scale;
+  const { x, y, low, high, right } = scale;
+  const bins = Math.max(10, Math.min(80, Math.floor((right - PLOT_LEFT) / 8)));
+  const counts = binRequests(all, until, bins);
+  const max = Math.max(1, ...counts.map(({ served, unserved }) => served + unserved));
+  const served = all.filter(isServed).length;
+  svg.setAttribute("viewBox", `0 0 ${width} ${LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT}`);
+  svg.setAttribute("height", LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT);
+  svg.setAttribute("aria-label", `${all.length} requests over ${formatMicros(until)}, ${served} of them served. Each dot shows the issue time and the latency of a request. Use the buttons below to select one.`);
+  svg.replaceChildren();
+  for (let power = low; power <= high; power += 1) {
+    svg.append(createSvgElement("line", { class: "grid", x1: PLOT_LEFT, x2: right, y1: y(10 ** power), y2: y(10 ** power) }),
+      createSvgElement("text", { class: "left", x: PLOT_LEFT - 6, y: y(10 ** power) + 4 }, formatMicros(10 ** power)));
+  }
+  // Draw one dot per pixel position, because a run may have a million requests.
+  const dots = (subset) => [...new Set(subset.map((request) => `M${Math.round(x(request.at))} ${Math.round(y(latencyOf(request)))}h0`))].join("");
+  svg.append(createSvgElement("path", { class: "dots", d: dots(all.filter(isServed)) }), createSvgElement("path", { class: "dots unserved", d: dots(all.filter((request) => !isServed(request))) }));
+  if (selected) svg.append(createSvgElement("circle", { class: "chosen", cx: x(selected.at), cy: y(latencyOf(selected)), r: 6 }));
+  const [base, step] = [LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 18, (right - PLOT_LEFT) / bins];
+  counts.forEach((count, bin) => {
+    const high = ((LOAD_PLOT_HEIGHT - 22) * count.served) / max;
+    const more = ((LOAD_PLOT_HEIGHT - 22) * count.unserved) / max;
+    const at = { x: PLOT_LEFT + bin * step, width: Math.max(1, step - 1) };
+    svg.append(createSvgElement("rect", { class: "served", ...at, y: base - high, height: high }), createSvgElement("rect", { class: "unserved", ...at, y: base - high - more, height: more }));
+  });
+  svg.append(createSvgElement("text", { class: "left", x: PLOT_LEFT - 6, y: base - LOAD_PLOT_HEIGHT + 30 }, "offered"), createSvgElement("line", { class: "axis", x1: PLOT_LEFT, x2: right, y1: base + 0.5, y2: base + 0.5 }));
+  for (let tick = 0; tick <= 4; tick += 1) {
+    svg.append(createSvgElement("text", { class: tick === 4 ? "left" : tick === 0 ? "right" : "", x: x((until * tick) / 4), y: LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 4 }, formatMicros((until * tick) / 4)));
+  }
+}

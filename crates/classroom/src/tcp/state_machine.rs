@@ -1,0 +1,208 @@
+//! The state machine of one connection: a smoltcp socket with its own interface, driven by time and packets.
+//!
+//! smoltcp retransmits indefinitely, so this module counts transmissions to enforce the kernel's retry limits.
+
+use super::segment::{Segment, TcpEndpoint};
+use smoltcp::iface::{Config, Interface, SocketHandle, SocketSet};
+use smoltcp::phy::{Device, DeviceCapabilities, Medium, RxToken, TxToken};
+use smoltcp::socket::tcp;
+use smoltcp::time::{Duration as Span, Instant};
+use smoltcp::wire::{HardwareAddress, IpCidr, TcpSeqNumber};
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+pub(crate) use smoltcp::socket::tcp::State;
+
+/// The Ethernet MTU in bytes.
+const MTU: usize = 1500;
+/// The subnet prefix length. All hosts are on one subnet.
+const PREFIX_LEN: u8 = 8;
+
+/// An in-memory device that holds an interface's incoming and outgoing packets.
+#[derive(Default)]
+struct PacketBuffers {
+    incoming: Option<Vec<u8>>,
+    outgoing: Vec<Vec<u8>>,
+}
+
+struct Incoming(Vec<u8>);
+
+impl RxToken for Incoming {
+    fn consume<R, F: FnOnce(&[u8]) -> R>(self, f: F) -> R {
+        f(&self.0)
+    }
+}
+
+struct Outgoing<'a>(&'a mut Vec<Vec<u8>>);
+
+impl TxToken for Outgoing<'_> {
+    fn consume<R, F: FnOnce(&mut [u8]) -> R>(self, length: usize, f: F) -> R {
+        let mut packet = vec![0; length];
+        let result = f(&mut packet);
+        self.0.push(packet);
+        result
+    }
+}
+
+impl Device for PacketBuffers {
+    type RxToken<'a> = Incoming;
+    type TxToken<'a> = Outgoing<'a>;
+
+    fn receive(&mut self, _: Instant) -> Option<(Incoming, Outgoing<'_>)> {
+        let packet = self.incoming.take()?;
+        Some((Incoming(packet), Outgoing(&mut self.outgoing)))
+    }
+
+    fn transmit(&mut self, _: Instant) -> Option<Outgoing<'_>> {
+        Some(Outgoing(&mut self.outgoing))
+    }
+
+    fn capabilities(&self) -> DeviceCapabilities {
+        let mut capabilities = DeviceCapabilities::default();
+        capabilities.medium = Medium::Ip;
+        capabilities.max_transmission_unit = MTU;
+        capabilities
+    }
+}
+
+/// A smoltcp interface with at most one socket.
+pub(super) struct TcpStateMachine {
+    interface: Interface,
+    sockets: SocketSet<'static>,
+    device: PacketBuffers,
+    socket: Option<SocketHandle>,
+    /// The oldest unacknowledged sequence number.
+    unacknowledged: Option<TcpSeqNumber>,
+    /// The number of times that this sequence number has been sent.
+    transmissions: u32,
+    /// The number of keep-alive probes sent since the last received segment.
+    probes: u32,
+}
+
+/// Per-socket options.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SocketOptions {
+    /// The size of the send buffer and of the receive buffer, in bytes.
+    pub buffer: usize,
+    /// Whether Nagle's algorithm is disabled.
+    pub no_delay: bool,
+    /// The interval between keep-alive probes.
+    pub keep_alive: Option<Duration>,
+}
+
+/// The numbers of retransmissions and keep-alive probes after which a connection times out.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RetryLimits {
+    pub retries: u32,
+    pub probes: u32,
+}
+
+fn instant(now_ns: u64) -> Instant {
+    Instant::from_micros((now_ns / 1000) as i64)
+}
+
+impl TcpStateMachine {
+    /// Creates an interface without a socket, which responds to segments with a reset.
+    pub(crate) fn without_socket(address: Ipv4Addr, seed: u64) -> TcpStateMachine {
+        let mut device = PacketBuffers::default();
+        let mut config = Config::new(HardwareAddress::Ip);
+        config.random_seed = seed;
+        let mut interface = Interface::new(config, &mut device, Instant::ZERO);
+        let address = IpCidr::new(address.into(), PREFIX_LEN);
+        interface.update_ip_addrs(|addresses| addresses.push(address).expect("the interface has room for one address"));
+        let sockets = SocketSet::new(Vec::new());
+        TcpStateMachine { interface, sockets, device, socket: None, unacknowledged: None, transmissions: 0, probes: 0 }
+    }
+
+    fn with_socket(address: Ipv4Addr, seed: u64, options: &SocketOptions) -> TcpStateMachine {
+        let mut machine = TcpStateMachine::without_socket(address, seed);
+        let buffer = || tcp::SocketBuffer::new(vec![0; options.buffer]);
+        let mut socket = tcp::Socket::new(buffer(), buffer());
+        socket.set_nagle_enabled(!options.no_delay);
+        socket.set_keep_alive(options.keep_alive.map(|interval| Span::from_micros(interval.as_micros() as u64)));
+        machine.socket = Some(machine.sockets.add(socket));
+        machine
+    }
+
+    /// Creates a passively opened connection, which waits for a SYN.
+    pub(crate) fn listening(address: Ipv4Addr, port: u16, seed: u64, options: &SocketOptions) -> TcpStateMachine {
+        let mut machine = TcpStateMachine::with_socket(address, seed, options);
+        machine.socket().listen(port).expect("a new socket can listen");
+        machine
+    }
+
+    /// Creates an actively opened connection.
+    pub(crate) fn connecting(
+        local: TcpEndpoint,
+        remote: TcpEndpoint,
+        seed: u64,
+        options: &SocketOptions,
+    ) -> TcpStateMachine {
+        let mut machine = TcpStateMachine::with_socket(local.0, seed, options);
+        let handle = machine.socket.expect("the socket was just created");
+        let socket = machine.sockets.get_mut::<tcp::Socket>(handle);
+        socket.connect(machine.interface.context(), remote, local).expect("a new socket can connect");
+        machine
+    }
+
+    /// Returns the socket.
+    ///
+    /// # Panics
+    /// Panics if the state machine was created without a socket.
+    pub(crate) fn socket(&mut self) -> &mut tcp::Socket<'static> {
+        self.sockets.get_mut(self.socket.expect("the state machine has a socket"))
+    }
+
+    pub(crate) fn state(&self) -> State {
+        self.socket.map_or(State::Closed, |handle| self.sockets.get::<tcp::Socket>(handle).state())
+    }
+
+    /// Processes a packet and returns the packets to send in response.
+    pub(crate) fn receive(&mut self, now_ns: u64, segment: &Segment, packet: &[u8]) -> Vec<Vec<u8>> {
+        self.probes = 0;
+        if let Some((ack, oldest)) = segment.ack.zip(self.unacknowledged)
+            && ack > oldest
+        {
+            (self.unacknowledged, self.transmissions) = (Some(ack), 0);
+        }
+        self.device.incoming = Some(packet.to_vec());
+        if self.state() == State::TimeWait {
+            // Skip smoltcp's timers, because the stack controls the duration of TIME-WAIT.
+            self.interface.poll_ingress_single(instant(now_ns), &mut self.device, &mut self.sockets);
+        } else {
+            self.interface.poll(instant(now_ns), &mut self.device, &mut self.sockets);
+        }
+        std::mem::take(&mut self.device.outgoing)
+    }
+
+    /// Returns the packets that are due to be sent.
+    pub(crate) fn poll(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
+        if self.state() != State::TimeWait {
+            while self.interface.poll_egress(instant(now_ns), &mut self.device, &mut self.sockets)
+                != smoltcp::iface::PollResult::None
+            {}
+        }
+        std::mem::take(&mut self.device.outgoing)
+    }
+
+    /// Returns the time of the next timer. It is always after `now_ns`, because the socket has just been polled.
+    pub(crate) fn next_timer_ns(&mut self, now_ns: u64) -> Option<u64> {
+        let at = self.interface.poll_at(instant(now_ns), &self.sockets)?;
+        Some((at.total_micros().max(0) as u64 * 1000).max(now_ns + 1))
+    }
+
+    /// Counts a segment that is about to be sent, and returns whether it exceeds the retry limits.
+    pub(crate) fn exceeds_retry_limit(&mut self, segment: &Segment, limits: &RetryLimits) -> bool {
+        if !segment.must_be_acknowledged() {
+            return false;
+        }
+        let first = *self.unacknowledged.get_or_insert(segment.seq);
+        if segment.seq == first {
+            self.transmissions += 1;
+        } else if segment.seq < first {
+            // A segment that repeats an acknowledged byte is a keep-alive probe.
+            self.probes += 1;
+        }
+        self.transmissions > limits.retries + 1 || self.probes > limits.probes
+    }
+}

@@ -1,0 +1,120 @@
+//! Checks a history against a model other than a register, and builds the report.
+
+use super::report::{CheckReport, CheckVerdict, Figure, ModelFields, ModelViolation, max_keys};
+use schism::check::linearizability::explain::{TimelineDetail, format_time};
+use schism::check::models::NamedModel;
+use schism::check::{ModelVerdict, SearchBudget, ViolationEvidence};
+use schism::history::columns::{CompletionType, NEVER_NS};
+use schism::history::formats::{Edn, FormatError, RawHistory, RawOperation};
+use std::time::Instant;
+
+/// The maximum number of characters of a value to print.
+const MAX_VALUE_WIDTH: usize = 36;
+
+/// Checks `history` against `model`. If the model was inferred (`is_guessed`), a violation that another model would
+/// explain is an error.
+pub(crate) fn check(
+    model: &NamedModel,
+    is_guessed: bool,
+    history: &RawHistory,
+    budget: SearchBudget,
+    extent: TimelineDetail,
+) -> Result<CheckReport, FormatError> {
+    let started = Instant::now();
+    let findings = model.check(history, budget)?;
+    let mut report = CheckReport {
+        check_s: started.elapsed().as_secs_f64(),
+        operations: history.operations.len(),
+        answered: history.operations.iter().filter(|operation| operation.completion == CompletionType::Ok).count(),
+        keys: findings.len(),
+        ..CheckReport::default()
+    };
+    let (mut violations_found, mut unknown) = (Vec::new(), None);
+    for found in findings {
+        match found.verdict {
+            ModelVerdict::Valid => {}
+            ModelVerdict::Invalid(evidence) => {
+                if report.keys_violated < max_keys(extent) {
+                    report
+                        .figures
+                        .extend(evidence.iter().map(|item| figure(history, found.key.as_deref(), item, extent)));
+                }
+                report.keys_violated += 1;
+                violations_found.extend(evidence.into_iter().map(|item| (found.key.clone(), item)));
+            }
+            ModelVerdict::Inconclusive(why) => {
+                report.keys_unknown += 1;
+                unknown.get_or_insert(why);
+            }
+        }
+    }
+    let NamedModel { name, consistency, slot, .. } = *model;
+    let line = |at: &usize| history.operations[*at].line;
+    if let Some((_, first @ ViolationEvidence { explained_by: Some(other), .. })) = violations_found.first()
+        && is_guessed
+        && violations_found.iter().all(|(_, evidence)| evidence.explained_by.is_some())
+    {
+        let reason = format!(
+            "this history is invalid as {slot} ({}), but valid as {other}; pass --model {name} to check it as \
+             {slot}",
+            first.message
+        );
+        return Err(history.locate_error(FormatError { line: first.operations.first().map_or(1, line), reason }));
+    }
+    let why = unknown.as_deref().or((report.keys == 0).then_some("the history contains no client operations"));
+    (report.verdict, report.headline) = match why {
+        _ if report.keys_violated > 0 => (CheckVerdict::Violation, format!("NOT {consistency}, as {slot}")),
+        Some(why) => (CheckVerdict::Unknown, format!("unknown, as {slot}: {why}")),
+        None => (CheckVerdict::Holds(consistency), format!("{consistency}, as {slot}")),
+    };
+    let violations = violations_found.into_iter().map(|(key, ViolationEvidence { message, operations, .. })| {
+        ModelViolation { key, sentence: message, lines: operations.iter().map(line).collect() }
+    });
+    report.object = Some(ModelFields { model: name, violations: violations.collect(), unknown });
+    Ok(report)
+}
+
+/// Returns the description of a violation with a table of the operations involved.
+fn figure(history: &RawHistory, key: Option<&str>, evidence: &ViolationEvidence, extent: TimelineDetail) -> Figure {
+    let limit = if extent == TimelineDetail::All { usize::MAX } else { TimelineDetail::MAX_OPERATIONS };
+    let mut shown: Vec<usize> = evidence.operations.iter().copied().take(limit).collect();
+    shown.sort_unstable();
+    let rows: Vec<[String; 4]> = shown.iter().map(|at| row(history, &history.operations[*at])).collect();
+    let [line, client_width, call_width] =
+        [0, 1, 2].map(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+    let lines = rows
+        .iter()
+        .map(|[at, client, call, when]| format!("{at:line$}  {client:client_width$}  {call:call_width$}  {when}\n"));
+    let key = key.map_or(String::new(), |key| format!("{key}: "));
+    Figure {
+        caption: format!("{key}{}.", evidence.message),
+        body: lines.collect(),
+        is_abridged: evidence.operations.len() > limit,
+    }
+}
+
+/// Returns the table cells of an operation: its line, client, request with response, and times.
+fn row(history: &RawHistory, operation: &RawOperation) -> [String; 4] {
+    let RawOperation { line, process, f, argument, result, completion, start_ns, end_ns, .. } = operation;
+    let client = history.processes.get(process).map_or(process.to_string(), ToString::to_string);
+    let response = if *completion == CompletionType::Ok && result != argument { result } else { &Edn::Nil };
+    let mut call = f.to_string();
+    for (before, value) in [(" ", argument), (" -> ", response)] {
+        if *value != Edn::Nil {
+            call += &format!("{before}{}", truncated(&value.to_edn_string()));
+        }
+    }
+    let times = match (completion, *end_ns) {
+        (CompletionType::Fail, _) => format!("{}, failed", format_time(*start_ns)),
+        (_, NEVER_NS) => format!("{}, unknown", format_time(*start_ns)),
+        (_, end_ns) => format!("{} to {}", format_time(*start_ns), format_time(end_ns)),
+    };
+    [format!("{} {line}", history.location_unit()), format!("client {client}"), call, times]
+}
+
+fn truncated(value: &str) -> String {
+    match value.char_indices().nth(MAX_VALUE_WIDTH) {
+        Some((end, _)) => format!("{}...", &value[..end]),
+        None => value.to_owned(),
+    }
+}

@@ -1,0 +1,93 @@
+//! Stubs for the commands and systems that other binaries of this repository provide. They tell the user how to run
+//! them.
+
+use super::CliExtension;
+use super::exit::{CliError, CommandStatus};
+use super::recordings::shell_quote;
+use super::terminal::Terminal;
+use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand};
+use schism_viewer::Program;
+use schism_viewer::style::wrap_with_prefix;
+
+/// The subcommands of other binaries, each with the binary that provides it.
+const COMMANDS: [(&str, Program); 8] = [
+    ("lesson", Program::CLASSROOM),
+    ("playground", Program::CLASSROOM),
+    ("fuzz", Program::EXPERIMENTS),
+    ("table", Program::EXPERIMENTS),
+    ("bugs", Program::EXPERIMENTS),
+    ("upstream", Program::EXPERIMENTS),
+    ("course", Program::NODES),
+    ("real", Program::REAL),
+];
+
+/// Returns a hint, starting on a new line, that names the binaries with more systems.
+pub(crate) fn systems_hint() -> String {
+    let (engines, programs) = (Program::EXPERIMENTS, Program::NODES);
+    let text = format!(
+        "Other engines and injected bugs are in `{engines}`; external programs in any language are in `{programs}`."
+    );
+    format!("\n{}{}", wrap_with_prefix("  ", &text, 2), engines.install_hint())
+}
+
+/// Returns the list of other binaries for `--help`.
+pub(crate) fn programs_help() -> String {
+    format!(
+        "More commands are in separate programs:\n  lessons and playground: `{}`\n  engines and bugs: `{}`\n  \
+         any language, course: `{}`\n  real processes: `{}`{}",
+        Program::CLASSROOM,
+        Program::EXPERIMENTS,
+        Program::NODES,
+        Program::REAL.command("real"),
+        Program::CLASSROOM.install_hint()
+    )
+}
+
+/// The ID of the argument that collects everything after the subcommand name.
+const ARGUMENTS: &str = "arguments";
+
+/// A subcommand that another binary provides.
+pub struct ExternalCommand {
+    program: Program,
+    arguments: String,
+}
+
+impl FromArgMatches for ExternalCommand {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<ExternalCommand, clap::Error> {
+        let (name, matches) = matches.subcommand().expect("clap should require a subcommand");
+        let &(_, program) =
+            COMMANDS.iter().find(|(command, _)| *command == name).expect("clap should accept only known subcommands");
+        let args =
+            matches.get_many::<String>(ARGUMENTS).unwrap_or_default().map(|arg| format!(" {}", shell_quote(arg)));
+        Ok(ExternalCommand { program, arguments: format!("{name}{}", args.collect::<String>()) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Subcommand for ExternalCommand {
+    fn augment_subcommands(command: Command) -> Command {
+        let any = || Arg::new(ARGUMENTS).num_args(0..).trailing_var_arg(true).allow_hyphen_values(true);
+        let hidden = |(name, _)| Command::new(name).hide(true).disable_help_flag(true).arg(any());
+        command.subcommands(COMMANDS.map(hidden))
+    }
+
+    fn augment_subcommands_for_update(command: Command) -> Command {
+        Self::augment_subcommands(command)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        COMMANDS.iter().any(|(command, _)| *command == name)
+    }
+}
+
+impl CliExtension for ExternalCommand {
+    fn run(self, _terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let install = self.program.install_command().map_or(String::new(), |install| format!("  {install}\n"));
+        let command = self.program.command(&self.arguments);
+        Err(CliError::Usage(format!("this command is provided by a separate program:\n\n{install}  {command}\n")))
+    }
+}

@@ -1,0 +1,65 @@
+//! The `--seed` option.
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use schism::rng::seeds::{SEED_ENV_VAR, parse_seed};
+use schism::scenario::Scenario;
+
+/// The name of the argument.
+const NAME: &str = "seed";
+
+/// The `--seed` option of a single run.
+#[derive(Clone, Copy)]
+pub struct SeedArg {
+    /// The seed from the command line or the environment, or 0 by default.
+    pub seed: u64,
+    is_explicit: bool,
+}
+
+impl SeedArg {
+    /// Creates the option as if `seed` had been given on the command line.
+    pub fn from_seed(seed: u64) -> SeedArg {
+        SeedArg { seed, is_explicit: true }
+    }
+
+    /// Returns the seed if it was given on the command line.
+    pub fn explicit(self) -> Option<u64> {
+        self.is_explicit.then_some(self.seed)
+    }
+
+    /// Returns the seed from the command line, or else the scenario's recorded seed, or else the environment's or
+    /// default seed. The environment variable applies to all commands, so it must not override a recording.
+    pub fn resolve(self, scenario: &Scenario) -> u64 {
+        self.or_recorded(scenario.explicit.as_ref().map(|explicit| explicit.seed))
+    }
+
+    /// Like `resolve`, but takes the recorded seed directly.
+    pub(crate) fn or_recorded(self, recorded: Option<u64>) -> u64 {
+        self.explicit().or(recorded).unwrap_or(self.seed)
+    }
+}
+
+// Implemented manually because clap's derive does not expose the source of a value.
+impl Args for SeedArg {
+    fn augment_args(command: Command) -> Command {
+        let help = "Seed of the run; a recording uses its own seed unless this option is given";
+        let seed = Arg::new(NAME).long(NAME).value_name("SEED").help(help);
+        command.arg(seed.env(SEED_ENV_VAR).value_parser(parse_seed).default_value("0"))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for SeedArg {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<SeedArg, clap::Error> {
+        let seed = *matches.get_one(NAME).expect("the seed should have a default");
+        Ok(SeedArg { seed, is_explicit: matches.value_source(NAME) == Some(ValueSource::CommandLine) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,141 @@
+//! The seeds that a sweep runs and the limits that stop it early.
+
+use super::exit::CliError;
+use crate::campaign::log::ShardInfo;
+use clap::Args;
+use schism::rng::seeds::{SEEDS_ENV_VAR, SeedRange, Shard};
+use schism::sweep::SweepControl;
+use schism_viewer::style::pluralize;
+use std::time::{Duration, Instant};
+
+/// The number of seeds per shard in an unbounded sweep, which is more than any machine can run.
+const UNBOUNDED_SEEDS: u64 = 1_000_000_000_000;
+
+/// The number of seeds if none are specified.
+const DEFAULT_SEEDS: u64 = 100;
+
+/// The arguments that select a sweep's seeds and stop conditions.
+#[derive(Args, Clone)]
+pub(crate) struct SweepLimits {
+    /// Seeds to run: a range such as 0..500, or a count from 0 [default: 100, or unbounded with --time-limit or
+    /// --max-failures].
+    #[arg(long, env = SEEDS_ENV_VAR)]
+    seeds: Option<SeedRange>,
+    /// Start no new seed after this time, such as 90s, 10m or 8h.
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    time_limit: Option<Duration>,
+    /// Stop after COUNT failures. Running seeds finish. Inconclusive seeds do not count.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
+    max_failures: Option<u64>,
+    /// Same as --max-failures 1.
+    #[arg(long, conflicts_with = "max_failures")]
+    until_failure: bool,
+    /// Run one shard of the seeds, such as 1/8 for the first of eight; `schism sweep merge` combines the logs. `job/8`
+    /// takes the index from Kubernetes (JOB_COMPLETION_INDEX) or Slurm (SLURM_ARRAY_TASK_ID).
+    #[arg(long, env = "SCHISM_SHARD", value_name = "INDEX/COUNT", value_parser = parse_shard)]
+    shard: Option<Shard>,
+}
+
+impl SweepLimits {
+    /// Returns `true` if the sweep has no last seed and ends on a time or failure limit.
+    pub(crate) fn is_unbounded(&self) -> bool {
+        self.seeds.is_none() && (self.time_limit.is_some() || self.failure_limit().is_some())
+    }
+
+    /// Returns the seeds of all shards.
+    fn all_seeds(&self) -> SeedRange {
+        let shards = self.shard.map_or(1, |shard| shard.of);
+        let default_count = if self.is_unbounded() { UNBOUNDED_SEEDS.saturating_mul(shards) } else { DEFAULT_SEEDS };
+        self.seeds.unwrap_or_else(|| SeedRange::first(default_count))
+    }
+
+    /// Returns the seeds of this shard.
+    pub(crate) fn seeds(&self) -> Result<SeedRange, CliError> {
+        let all = self.all_seeds();
+        let Some(shard) = self.shard else { return Ok(all) };
+        let none = || {
+            CliError::Usage(format!(
+                "--shard {shard} is empty because the sweep has only {}",
+                pluralize(all.count(), "seed")
+            ))
+        };
+        shard.select_seeds(all).ok_or_else(none)
+    }
+
+    /// Returns this machine's shard, if the sweep is sharded.
+    pub(crate) fn shard_info(&self) -> Option<ShardInfo> {
+        let all = self.all_seeds();
+        self.shard.map(|shard| ShardInfo { shard, first_seed: all.iter().start, seeds: all.count() })
+    }
+
+    fn failure_limit(&self) -> Option<u64> {
+        self.max_failures.or(self.until_failure.then_some(1))
+    }
+
+    /// Returns a description of the limit that has been reached, if any.
+    pub(crate) fn stop_reason(&self, started: Instant, failures: u64) -> Option<String> {
+        let expired = self.time_limit.filter(|time| started.elapsed() >= *time);
+        let reached = self.failure_limit().filter(|limit| failures >= *limit);
+        expired
+            .map(|time| format!("--time-limit {}", humantime::format_duration(time).to_string().replace(' ', "")))
+            .or(reached.map(|_| pluralize(failures, "failure")))
+    }
+
+    /// Returns whether the sweep should continue or finish.
+    pub(crate) fn next(&self, started: Instant, failures: u64) -> SweepControl {
+        if self.stop_reason(started, failures).is_some() { SweepControl::Finish } else { SweepControl::Continue }
+    }
+
+    /// Returns the length of the progress bar, or `None` for an unbounded sweep.
+    pub(crate) fn progress_length(&self, seeds: SeedRange) -> Option<u64> {
+        (!self.is_unbounded()).then(|| seeds.count())
+    }
+}
+
+/// Parses a shard whose index may come from a job scheduler's environment variable.
+fn parse_shard(text: &str) -> Result<Shard, String> {
+    let variable = |name: &str| std::env::var(name).ok();
+    resolve_job_index(text, &variable)?.parse().map_err(|error: schism::rng::seeds::ShardError| error.to_string())
+}
+
+fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+    let Some(parts) = text.strip_prefix("job/") else { return Ok(text.into()) };
+    let number = |name: &str| -> Result<Option<u64>, String> {
+        let Some(value) = variable(name) else { return Ok(None) };
+        value.parse().map(Some).map_err(|_| format!("{name}={value} is not a job index"))
+    };
+    // Kubernetes counts from 0, and Slurm from the array's first index.
+    let kubernetes = number("JOB_COMPLETION_INDEX")?.map(|index| index + 1);
+    let first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
+    let slurm = number("SLURM_ARRAY_TASK_ID")?.map(|index| (index + 1).saturating_sub(first));
+    match (kubernetes, slurm) {
+        (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{parts}")),
+        (None, None) => {
+            Err("neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; give an index, such as 3/8".into())
+        }
+        (Some(_), Some(_)) => {
+            Err("both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; give an index, such as 3/8".into())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shard_index_comes_from_scheduler() {
+        let with = |pairs: &'static [(&str, &str)]| {
+            resolve_job_index("job/8", &move |name: &str| {
+                pairs.iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_string())
+            })
+        };
+        assert_eq!(with(&[("JOB_COMPLETION_INDEX", "0")]), Ok("1/8".into()));
+        assert_eq!(with(&[("SLURM_ARRAY_TASK_ID", "8")]), Ok("8/8".into()));
+        assert_eq!(with(&[("SLURM_ARRAY_TASK_ID", "0"), ("SLURM_ARRAY_TASK_MIN", "0")]), Ok("1/8".into()));
+        assert!(with(&[]).unwrap_err().contains("JOB_COMPLETION_INDEX"));
+        assert!(with(&[("JOB_COMPLETION_INDEX", "0"), ("SLURM_ARRAY_TASK_ID", "8")]).is_err());
+        assert!(with(&[("JOB_COMPLETION_INDEX", "x")]).unwrap_err().contains("JOB_COMPLETION_INDEX=x"));
+        assert_eq!(resolve_job_index("3/8", &|_| None), Ok("3/8".into()));
+    }
+}

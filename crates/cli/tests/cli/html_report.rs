@@ -1,0 +1,45 @@
+//! Tests of `--html` and of exporting runs for other viewers.
+
+use super::test_dir::TestDir;
+
+#[test]
+fn html_report_is_written_and_reproducible() {
+    let dir = TestDir::new();
+    let plain = dir.run("compare brief.toml");
+    for name in ["one.html", "pages/two.html"] {
+        let output = dir.run(&format!("compare brief.toml --html {name}"));
+        assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+        assert_eq!(output.out, format!("{}report: {name}\n", plain.out));
+    }
+    let html = dir.read("one.html");
+    assert_eq!(html, dir.read("pages/two.html"), "the report should depend only on the runs");
+    for expected in ["<title>brief, seed 0: raft and dual-primary", "schism compare brief.toml --seed 0", "</html>"] {
+        assert!(html.contains(expected), "{expected}");
+    }
+}
+
+#[test]
+fn html_report_keeps_stdout_json_only() {
+    let dir = TestDir::new();
+    let output = dir.run("run brief.toml --system dual-primary --no-record --format json --html run.html");
+    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    assert_eq!((output.out.lines().count(), output.last()["kind"].as_str()), (1, Some("outcome")));
+    assert_eq!(output.err, "report: run.html\n");
+    assert!(dir.read("run.html").contains("schism run brief.toml --system dual-primary --seed 0"));
+}
+
+#[test]
+fn run_is_exported_to_perfetto_and_shiviz() {
+    let dir = TestDir::new();
+    let output = dir.run("export small.toml --system raft --to perfetto --out trace.json");
+    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+    let trace: serde_json::Value = serde_json::from_str(&dir.read("trace.json")).unwrap();
+    assert!(trace["traceEvents"].as_array().unwrap().len() > 1000);
+    let output = dir.run("export small.toml --system raft --to shiviz");
+    // Skip ShiViz's two header lines.
+    let mut lines = output.out.lines().skip(2);
+    while let (Some(event), Some(clock)) = (lines.next(), lines.next()) {
+        let (host, clock) = clock.split_once(" {").unwrap_or_else(|| panic!("{clock}"));
+        assert!(clock.contains(&format!("\"{host}\":")) && event.contains(host), "{clock}\n{event}");
+    }
+}

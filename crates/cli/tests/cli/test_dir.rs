@@ -1,0 +1,137 @@
+//! A temporary directory in which tests run the command. Shared by the tests of all crates that extend the command
+//! line; each sets `PROGRAM` to its binary.
+
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use tempfile::TempDir;
+
+/// Two data centres partitioned for three seconds: the smallest run in which dual-primary diverges and Raft rejects
+/// requests.
+pub(crate) const BRIEF: &str = include_str!("../scenarios/brief.toml");
+
+/// Three nodes partitioned for two seconds, with a coarse tick. Cheap enough to run a hundred times.
+pub(crate) const SMALL: &str = include_str!("../scenarios/small.toml");
+
+/// A temporary working directory that contains `brief.toml` and `small.toml`.
+pub(crate) struct TestDir {
+    directory: TempDir,
+    program: PathBuf,
+}
+
+impl TestDir {
+    pub(crate) fn new() -> TestDir {
+        let dir = TestDir { directory: tempfile::tempdir().unwrap(), program: super::PROGRAM.into() };
+        dir.write("brief.toml", BRIEF);
+        dir.write("small.toml", SMALL);
+        dir
+    }
+
+    /// Creates a directory that contains only a copy of the binary, as if it had been installed there.
+    pub(crate) fn installed() -> TestDir {
+        let directory = tempfile::tempdir().unwrap();
+        let program = directory.path().join(Path::new(super::PROGRAM).file_name().unwrap());
+        std::fs::copy(super::PROGRAM, &program).unwrap();
+        // A child that another test forked during the copy keeps the file open for writing until it executes.
+        let is_busy = |error: std::io::Error| error.kind() == std::io::ErrorKind::ExecutableFileBusy;
+        while Command::new(&program).arg("--version").output().is_err_and(is_busy) {}
+        TestDir { directory, program }
+    }
+
+    /// Creates a directory with the repository's cargo aliases, so that hints are those of a checkout.
+    pub(crate) fn checkout() -> TestDir {
+        let dir = TestDir::new();
+        std::fs::create_dir(dir.path(".cargo")).unwrap();
+        dir.write(".cargo/config.toml", include_str!("../../../../.cargo/config.toml"));
+        dir
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    pub(crate) fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.path(name), text).unwrap();
+    }
+
+    pub(crate) fn read(&self, name: impl AsRef<Path>) -> String {
+        std::fs::read_to_string(self.directory.path().join(name)).unwrap()
+    }
+
+    /// Returns the path of the only recording whose name is `stem` followed by a digest.
+    pub(crate) fn recorded(&self, stem: &str) -> String {
+        let (dir, name) = stem.rsplit_once('/').unwrap();
+        let files = std::fs::read_dir(self.path(dir)).unwrap().map(|file| file.unwrap().file_name());
+        let files: Vec<String> = files.map(|file| file.into_string().unwrap()).collect();
+        let matches_stem =
+            |file: &&String| file.strip_prefix(name).is_some_and(|rest| rest.len() == "-01234567.toml".len());
+        let found: Vec<&String> = files.iter().filter(|file| file.ends_with(".toml")).filter(matches_stem).collect();
+        assert_eq!(found.len(), 1, "{stem}: {files:?}");
+        format!("{dir}/{}", found[0])
+    }
+
+    pub(crate) fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(&self.program);
+        command.current_dir(self.directory.path()).args(arguments.split_whitespace());
+        // The developer's own environment must not affect the tests.
+        for variable in ["SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_LOG", "CI", "NO_COLOR"] {
+            command.env_remove(variable);
+        }
+        command
+    }
+
+    pub(crate) fn run(&self, arguments: &str) -> CommandOutput {
+        CommandOutput::from(self.command(arguments).output().unwrap())
+    }
+}
+
+/// The exit code and output of a command.
+pub(crate) struct CommandOutput {
+    pub code: i32,
+    pub out: String,
+    pub err: String,
+}
+
+impl From<Output> for CommandOutput {
+    fn from(output: Output) -> CommandOutput {
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        CommandOutput { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
+    }
+}
+
+impl CommandOutput {
+    /// Parses each line of stdout as a JSON object.
+    pub(crate) fn lines(&self) -> Vec<Value> {
+        let line =
+            |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in `{line}`; {}", self.err));
+        self.out.lines().map(line).collect()
+    }
+
+    pub(crate) fn last(&self) -> Value {
+        self.lines().pop().unwrap_or_else(|| panic!("no output; {}", self.err))
+    }
+}
+
+/// Returns the documented fields for each kind of JSON line.
+fn documented_fields() -> BTreeMap<String, Vec<String>> {
+    let doc = include_str!("../../../../docs/COMMANDS.md");
+    let mut fields: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut inside = false;
+    for line in doc.lines() {
+        if line.starts_with("```") {
+            inside = line == "```fields";
+        } else if inside {
+            let (kind, names) = line.split_once(": ").unwrap();
+            fields.entry(kind.into()).or_default().extend(names.split_whitespace().map(String::from));
+        }
+    }
+    fields
+}
+
+pub(crate) fn missing_fields(line: &Value) -> Vec<String> {
+    let documented = documented_fields();
+    let kind = line["kind"].as_str().unwrap();
+    let fields = documented.get(kind).unwrap_or_else(|| panic!("{kind} is not documented"));
+    fields.iter().filter(|field| line.get(field.as_str()).is_none()).cloned().collect()
+}

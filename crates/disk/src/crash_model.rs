@@ -1,0 +1,94 @@
+//! Crash models, which define the data that survives a power loss.
+
+use super::random::{keyed_random, scale_below};
+use std::time::Duration;
+
+/// The rules for which unsynced data survives a power loss.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum CrashModel {
+    /// The behaviour of ext4 with default options (`data=ordered`, `commit=5`, `auto_da_alloc`, delayed allocation).
+    /// This model loses less than `Posix`.
+    ///
+    /// * Directory entries, lengths and freed ranges are journalled in order. The journal is committed every 5 s and by
+    ///   each `fsync` of a file that has changed since the last commit. An `fsync` of a new file therefore also
+    ///   persists its name and all earlier journal entries.
+    /// * Data is written back within 30 s (`vm.dirty_expire_centisecs`), or when its file is synced.
+    /// * If a file replaces another through `rename`, or is truncated to zero and closed, its data is written before
+    ///   the journal records the change. The result is the old or the new content, never an empty file.
+    ///
+    /// Sources: the options `commit`, `data` and `auto_da_alloc` in the kernel's `Documentation/admin-guide/ext4.rst`;
+    /// ext4(5); `fs/ext4/fsync.c`.
+    #[default]
+    Ext4,
+    /// Only the guarantees of POSIX: nothing is durable until it is synced. A file's name belongs to its directory,
+    /// which must be synced separately (fsync(2), *Description*).
+    Posix,
+}
+
+impl CrashModel {
+    /// The journal time of a change that no journal commit makes durable.
+    pub(crate) const NOT_JOURNALLED: u64 = u64::MAX;
+    /// The maximum age of uncommitted journal entries and of dirty data.
+    const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+    const WRITEBACK_DELAY: Duration = Duration::from_secs(30);
+
+    /// All crash models with their names.
+    pub const ALL: [(&str, CrashModel); 2] = [("ext4", CrashModel::Ext4), ("posix", CrashModel::Posix)];
+
+    /// Returns the name used on the command line.
+    pub fn name(self) -> &'static str {
+        CrashModel::ALL[usize::from(self == CrashModel::Posix)].0
+    }
+
+    /// Returns the time up to which the journal must be committed for a metadata change made at `time` to be durable.
+    pub fn metadata_journal_time(self, time: u64) -> u64 {
+        match self {
+            CrashModel::Ext4 => time,
+            CrashModel::Posix => CrashModel::NOT_JOURNALLED,
+        }
+    }
+
+    /// Returns the changes that are durable at `now`, given that the journal was last committed explicitly at
+    /// `committed`.
+    pub fn durable_horizon(self, committed: u64, now: u64) -> DurableHorizon {
+        let before = |age: Duration| now.saturating_sub(age.as_nanos() as u64);
+        match self {
+            CrashModel::Ext4 => DurableHorizon {
+                journal: committed.max(before(CrashModel::COMMIT_INTERVAL)),
+                bytes: before(CrashModel::WRITEBACK_DELAY),
+                is_ordered: true,
+            },
+            CrashModel::Posix => DurableHorizon { journal: 0, bytes: 0, is_ordered: false },
+        }
+    }
+}
+
+/// The times up to which changes have become durable without a sync. Times are in nanoseconds, and 0 precedes all
+/// changes.
+#[derive(Debug, Clone, Copy)]
+pub struct DurableHorizon {
+    /// The time up to which the journal is committed.
+    pub journal: u64,
+    /// The time up to which data has been written back.
+    pub bytes: u64,
+    /// Whether data is written before the length of its file is updated.
+    pub is_ordered: bool,
+}
+
+impl DurableHorizon {
+    /// Returns the horizon of a disk that was synced at `at` and writes nothing back on its own.
+    pub fn synced_at(at: u64) -> DurableHorizon {
+        DurableHorizon { journal: at, bytes: 0, is_ordered: false }
+    }
+
+    /// Advances the journal to a random time no later than `now`, for a power loss with torn writes.
+    pub fn with_torn_journal(self, seed: u64, now: u64) -> DurableHorizon {
+        let journal = self.journal + scale_below(keyed_random(seed, 0), now.saturating_sub(self.journal) + 1);
+        DurableHorizon { journal, ..self }
+    }
+
+    /// Returns `true` if a change made at `time`, which needs the journal up to `journal_time`, is durable.
+    pub fn is_durable(&self, time: u64, journal_time: u64) -> bool {
+        journal_time <= self.journal || time <= self.bytes
+    }
+}

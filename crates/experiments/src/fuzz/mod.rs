@@ -1,0 +1,350 @@
+//! Coverage-guided fuzzing of fault schedules.
+//!
+//! Most random seeds repeat behaviour that earlier seeds have already covered. The fuzzer instead keeps the schedules
+//! whose runs reached new coverage and mutates them, as AFL does for inputs and ModelFuzz and Mallory do for
+//! distributed systems. A failing run is saved as an ordinary recording.
+//!
+//! The result depends only on the scenarios, system, seed and number of runs. Candidates are generated in fixed-size
+//! batches and their results are processed in order, regardless of the number of jobs.
+//!
+//! * [`coverage`]: extracts coverage features from a run.
+//! * [`mutate`]: mutates schedules.
+//! * `start_scenario`: divides the runs among the starting scenarios.
+//! * `sequences`: generates fault sequences that are likely to expose bugs.
+//! * `fault_filter`: excludes faults that cannot affect the system.
+
+pub(crate) mod coverage;
+mod fault_filter;
+pub(crate) mod mutate;
+mod sequences;
+mod start_scenario;
+
+pub(crate) use start_scenario::default_scenarios;
+
+use fault_filter::FaultFilter;
+use schism::check::CheckName;
+use schism::fault::ranges::NemesisRanges;
+use schism::fault::sampler::FaultSampler;
+use schism::rng::seeds::SeedRange;
+use schism::run::System;
+use schism::run::{RunOptions, Verdict, create_target, run};
+use schism::scenario::Scenario;
+use schism::sweep::{SeedResult, SweepConfig, sweep};
+use serde::Serialize;
+use start_scenario::StartScenario;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The number of candidates generated before any of their results are processed. This is a constant so that the result
+/// does not depend on the number of jobs.
+const BATCH_SIZE: u64 = 8;
+/// One in this many candidates is generated from a random seed, to reach schedules that mutation cannot. The first
+/// candidate of each scenario always is.
+const FRESH_ONE_IN: u64 = 8;
+/// One in this many of the remaining candidates uses predefined fault sequences. The second candidate of each scenario
+/// always does.
+const SEQUENCED_ONE_IN: u64 = 2;
+/// One in this many of the remaining candidates is a fresh schedule with triggered faults added. Several are added,
+/// because each waits for only one of many possible events.
+const TRIGGERED_ONE_IN: u64 = 3;
+/// The factor by which the timeout is extended when a timed-out run is retried alone.
+const RETRY_TIMEOUT_FACTOR: u32 = 4;
+
+/// The configuration of a [`Fuzzer`].
+#[derive(Debug, Clone)]
+pub(crate) struct FuzzConfig {
+    /// The starting scenarios. Scenarios that yield more new coverage get more runs.
+    pub scenarios: Vec<Scenario>,
+    /// The system under test.
+    pub system: System,
+    /// The seed for all random choices of the fuzzer.
+    pub seed: u64,
+    /// Run options, including the checker budget.
+    pub options: RunOptions,
+    /// Whether to disable coverage guidance and use random seeds, as a baseline.
+    pub random: bool,
+}
+
+/// A schedule in the corpus.
+struct CorpusEntry {
+    scenario: Arc<Scenario>,
+    features: Vec<u64>,
+    /// The number of times that this entry has been mutated.
+    mutation_count: u64,
+}
+
+/// A schedule that is waiting to be run.
+#[derive(Clone)]
+struct Candidate {
+    /// The index of the starting scenario from which the schedule derives.
+    start: usize,
+    scenario: Arc<Scenario>,
+}
+
+/// Cumulative statistics of a fuzzing session.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub(crate) struct FuzzProgress {
+    /// The number of completed runs.
+    pub runs: u64,
+    /// The total simulated time, in seconds.
+    pub simulated_s: f64,
+    /// The number of distinct coverage features reached.
+    pub features: u64,
+    /// The number of distinct pairs of coverage points hit within one run.
+    pub coverage_pairs: u64,
+    /// The number of schedules in the corpus.
+    pub corpus: u64,
+    /// The number of runs in which a check failed.
+    pub violations: u64,
+    /// The number of inconclusive runs.
+    pub inconclusive: u64,
+    /// The number of runs in which the harness panicked or rejected the schedule.
+    pub panics: u64,
+    /// The number of runs that timed out, and timed out again when retried alone with a longer limit.
+    pub hangs: u64,
+    /// The number of runs that timed out once but completed on retry, which indicates a slow or busy machine.
+    pub retried: u64,
+}
+
+/// A run in which a check failed.
+#[derive(Debug, Clone)]
+pub(crate) struct FailingRun {
+    /// The zero-based index of the run.
+    pub run: u64,
+    /// The distinct checks that failed, in priority order.
+    pub checks: Vec<CheckName>,
+    /// A one-sentence summary of the first violation.
+    pub summary: String,
+    /// The recording of the run.
+    pub recorded: Scenario,
+}
+
+/// A run that has no verdict because the harness failed.
+#[derive(Debug, Clone)]
+pub(crate) struct HarnessError {
+    /// The zero-based index of the run.
+    pub run: u64,
+    /// A short description of the error.
+    pub message: String,
+    /// The schedule that caused the error.
+    pub scenario: Scenario,
+}
+
+/// An event reported while the fuzzer runs.
+#[derive(Debug, Clone)]
+pub(crate) enum FuzzEvent {
+    /// A check failed.
+    Failure(FailingRun),
+    /// The harness panicked, hung or rejected the schedule.
+    HarnessError(HarnessError),
+}
+
+/// The verdict and coverage of one run.
+#[derive(PartialEq)]
+struct RunFeedback {
+    verdict: Verdict,
+    simulated_s: f64,
+    features: Vec<u64>,
+    pairs: Vec<u64>,
+    immunity: FaultFilter,
+    failure: Option<(Vec<CheckName>, String, Box<Scenario>)>,
+}
+
+/// A coverage-guided fuzzer for fault schedules.
+pub(crate) struct Fuzzer {
+    system: System,
+    seed: u64,
+    options: RunOptions,
+    random: bool,
+    starts: Vec<StartScenario>,
+    /// The number of runs that reached each feature.
+    feature_counts: BTreeMap<u64, u64>,
+    pairs: BTreeSet<u64>,
+    immunity: FaultFilter,
+    progress: FuzzProgress,
+}
+
+/// The error returned when a starting scenario is a recording.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cannot fuzz {0}: it is a recorded run; use the scenario from which it was recorded")]
+pub(crate) struct RecordedScenarioError(pub String);
+
+impl Fuzzer {
+    /// Creates a fuzzer with an empty corpus.
+    ///
+    /// # Errors
+    /// Returns an error if any scenario is a recorded run.
+    ///
+    /// # Panics
+    /// Panics if there are no scenarios.
+    pub(crate) fn new(config: FuzzConfig) -> Result<Fuzzer, RecordedScenarioError> {
+        let FuzzConfig { scenarios, system, seed, options, random } = config;
+        assert!(!scenarios.is_empty(), "the fuzzer needs at least one scenario");
+        if let Some(recorded) = scenarios.iter().find(|scenario| scenario.explicit.is_some()) {
+            return Err(RecordedScenarioError(recorded.name.clone()));
+        }
+        let capabilities = || create_target(&scenarios[0], system, seed).cluster.capabilities();
+        let immunity = if random { FaultFilter::default() } else { capabilities().into() };
+        let mut starts: Vec<StartScenario> = scenarios.into_iter().map(StartScenario::new).collect();
+        starts.iter_mut().for_each(|start| start.restrict(immunity));
+        let (feature_counts, pairs, progress) = Default::default();
+        Ok(Fuzzer { system, seed, options, random, starts, feature_counts, pairs, immunity, progress })
+    }
+
+    /// Returns the statistics so far.
+    pub(crate) fn progress(&self) -> &FuzzProgress {
+        &self.progress
+    }
+
+    /// Runs batches of candidates and passes each failing run or harness error to `on_event`, in order.
+    ///
+    /// Stops when `on_event` returns `false`, or when `should_continue`, which is called before each batch, returns
+    /// `false`.
+    pub(crate) fn run(
+        &mut self,
+        pool: &SweepConfig,
+        mut should_continue: impl FnMut(&FuzzProgress) -> bool,
+        mut on_event: impl FnMut(FuzzEvent) -> bool,
+    ) {
+        let mut is_running = true;
+        while is_running && should_continue(&self.progress) {
+            let candidates: Vec<Candidate> =
+                (0..BATCH_SIZE).map(|index| self.generate_candidate(self.progress.runs + index)).collect();
+            let (system, options, batch) = (self.system, self.options, candidates.clone());
+            let job = move |index: u64| run_candidate(&batch[index as usize].scenario, system, &options);
+            sweep(SeedRange::first(BATCH_SIZE), pool, job, |index, result| {
+                // Ignore the rest of the batch once the caller has asked to stop.
+                if is_running {
+                    let candidate = &candidates[index as usize];
+                    let result =
+                        if result == SeedResult::Hung { self.retry_result(&candidate.scenario, pool) } else { result };
+                    is_running = self.process_result(candidate, result).is_none_or(&mut on_event);
+                }
+            });
+        }
+    }
+
+    /// Retries a candidate that timed out. The timeout uses the wall clock, so a correct run can exceed it on a busy
+    /// machine.
+    fn retry_result(
+        &mut self,
+        candidate: &Arc<Scenario>,
+        pool: &SweepConfig,
+    ) -> SeedResult<Result<RunFeedback, String>> {
+        let retry_pool = SweepConfig { jobs: 1, seed_timeout: pool.seed_timeout * RETRY_TIMEOUT_FACTOR };
+        let (system, options, scenario) = (self.system, self.options, candidate.clone());
+        let mut again = SeedResult::Hung;
+        sweep(
+            SeedRange::first(1),
+            &retry_pool,
+            move |_| run_candidate(&scenario, system, &options),
+            |_, result| again = result,
+        );
+        self.progress.retried += u64::from(again != SeedResult::Hung);
+        again
+    }
+
+    /// Generates the candidate for run `number`.
+    fn generate_candidate(&mut self, number: u64) -> Candidate {
+        let start_index = (0..self.starts.len())
+            .min_by_key(|index| self.starts[*index].scheduling_cost())
+            .expect("the fuzzer has at least one scenario");
+        let start = &mut self.starts[start_index];
+        start.runs += 1;
+        let scenario = &start.scenario;
+        // Use the same stride between starting seeds as `schism bugs`.
+        let seed = self.seed.wrapping_mul(1_000_000).wrapping_add(number);
+        let planned = |scenario: &Scenario| scenario.to_explicit(self.system.name(), seed);
+        let fresh = || planned(scenario);
+        let (topology, ranges) = (scenario.topology(), NemesisRanges::default());
+        let mut draw = FaultSampler::with_stream_name(&format!("hunt {number}"), &topology, &ranges, self.seed);
+        // A single node cannot be partitioned.
+        let generated = if self.random || topology.nodes == 1 || start.runs == 1 || draw.one_in(FRESH_ONE_IN) {
+            None
+        } else if start.runs == 2 || draw.one_in(SEQUENCED_ONE_IN) {
+            start.mutator.generate_sequences(
+                &planned(&sequences::adjusted(&scenario.sample_for_seed(seed), &mut draw)),
+                &mut draw,
+            )
+        } else if start.corpus.is_empty() || draw.one_in(TRIGGERED_ONE_IN) {
+            start.mutator.add_triggered_faults(&fresh(), &mut draw)
+        } else {
+            let index = start.select_entry(&self.feature_counts, &mut draw);
+            start.corpus[index].mutation_count += 1;
+            let other = draw.between(0, start.corpus.len() as u64 - 1) as usize;
+            start.mutator.mutate(&start.corpus[index].scenario, &start.corpus[other].scenario, number, &mut draw)
+        };
+        let mut scenario = generated.unwrap_or_else(fresh);
+        self.immunity.filter_schedule(&mut scenario);
+        Candidate { start: start_index, scenario: Arc::new(scenario) }
+    }
+
+    /// Updates the coverage, corpus and statistics with the result of a run.
+    fn process_result(
+        &mut self,
+        candidate: &Candidate,
+        result: SeedResult<Result<RunFeedback, String>>,
+    ) -> Option<FuzzEvent> {
+        let run = self.progress.runs;
+        self.progress.runs += 1;
+        let harness_error = |message| {
+            Some(FuzzEvent::HarnessError(HarnessError { run, message, scenario: (*candidate.scenario).clone() }))
+        };
+        let feedback = match result {
+            SeedResult::Completed(Ok(feedback)) => feedback,
+            SeedResult::Completed(Err(reason)) | SeedResult::Panicked(reason) => {
+                self.progress.panics += 1;
+                return harness_error(reason);
+            }
+            SeedResult::Hung => {
+                self.progress.hangs += 1;
+                return harness_error("the run timed out twice".to_owned());
+            }
+        };
+        self.progress.simulated_s += feedback.simulated_s;
+        self.progress.inconclusive += u64::from(feedback.verdict == Verdict::Inconclusive);
+        self.pairs.extend(&feedback.pairs);
+        if !self.random && self.immunity.merge(feedback.immunity) {
+            self.starts.iter_mut().for_each(|start| start.restrict(self.immunity));
+        }
+        let features: Vec<u64> = feedback.features;
+        let new_features = features.iter().filter(|feature| !self.feature_counts.contains_key(feature)).count() as u64;
+        let start = &mut self.starts[candidate.start];
+        // In random mode, all scenarios get the same number of runs.
+        start.new_features += if self.random { 0 } else { new_features };
+        features.iter().for_each(|feature| *self.feature_counts.entry(*feature).or_default() += 1);
+        let failure = feedback.failure.map(|(checks, summary, recorded)| {
+            self.progress.violations += 1;
+            FailingRun { run, checks, summary, recorded: *recorded }
+        });
+        // Do not keep a failing schedule: most of its mutations would fail in the same way.
+        if new_features > 0 && failure.is_none() {
+            start.corpus.push(CorpusEntry { scenario: candidate.scenario.clone(), features, mutation_count: 0 });
+        }
+        self.progress.features = self.feature_counts.len() as u64;
+        self.progress.coverage_pairs = self.pairs.len() as u64;
+        self.progress.corpus = self.starts.iter().map(|start| start.corpus.len() as u64).sum();
+        failure.map(FuzzEvent::Failure)
+    }
+}
+
+/// Runs a candidate. Returns an error if the schedule is rejected.
+fn run_candidate(candidate: &Scenario, system: System, options: &RunOptions) -> Result<RunFeedback, String> {
+    let seed = candidate.explicit.as_ref().expect("candidates have an explicit schedule").seed;
+    let run = run(candidate, system, seed, options).map_err(|error| error.to_string())?;
+    let mut seen = BTreeSet::new();
+    let checks: Vec<CheckName> =
+        run.outcome.violations.iter().map(|violation| violation.check).filter(|check| seen.insert(*check)).collect();
+    let sentence = run.outcome.violations.first().map(|violation| violation.certificate.sentence.clone());
+    Ok(RunFeedback {
+        verdict: run.outcome.verdict,
+        simulated_s: run.outcome.simulated_s,
+        features: coverage::features(&run),
+        pairs: coverage::coverage_pairs(&run),
+        immunity: FaultFilter::from_run(&run.reasons, &run.trace),
+        failure: sentence.map(|sentence| (checks, sentence, Box::new(run.to_recording()))),
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,215 @@
+//! Reliable, ordered delivery of OmniPaxos messages.
+//!
+//! OmniPaxos requires ordered connections and a notification when messages are lost, but frames can be reordered,
+//! duplicated and dropped. Each node therefore numbers its messages to a peer and resends them until they are
+//! acknowledged, and the receiver delivers them once and in order.
+//!
+//! If no acknowledgement arrives in time, the sender starts a new session, like opening a new connection. Both ends are
+//! then notified of the loss, because a follower whose promise was lost requests a new prepare only after such a
+//! notification.
+//!
+//! Heartbeats are useful only when fresh, so they are neither ordered nor resent.
+
+use super::state::Proposal;
+use omnipaxos::messages::Message;
+use schism::systems::codec::{decode, encode};
+use schism::trace::HostId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The delay before an unacknowledged message is resent. Practical TCP timeouts (RFC 6298) are at least 200 ms.
+const RESEND_TIMEOUT_NS: u64 = Duration::from_millis(150).as_nanos() as u64;
+/// The time without an acknowledgement after which a session is abandoned.
+const SESSION_TIMEOUT_NS: u64 = Duration::from_secs(1).as_nanos() as u64;
+/// The maximum number of messages resent to one peer at a time.
+const MAX_RESEND_BATCH: usize = 16;
+
+/// A message with its session and sequence number.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct SequencedMessage {
+    /// The session ID, derived from the time at which the sender started the session.
+    session: u64,
+    /// The sequence number, starting at 1. Heartbeats use 0.
+    number: u64,
+    /// The session in the opposite direction, and the last sequence number delivered from it.
+    ack: (u64, u64),
+    message: Message<Proposal>,
+}
+
+struct UnackedMessage {
+    message: Message<Proposal>,
+    first_sent_ns: u64,
+    last_sent_ns: u64,
+}
+
+/// The sending side of the channel to a peer.
+#[derive(Default)]
+struct SendState {
+    session: u64,
+    last: u64,
+    unacked: BTreeMap<u64, UnackedMessage>,
+}
+
+/// The receiving side of the channel from a peer.
+#[derive(Default)]
+struct ReceiveState {
+    session: u64,
+    /// The sequence number of the last delivered message.
+    last: u64,
+    /// Messages that arrived ahead of a missing one.
+    out_of_order: BTreeMap<u64, Message<Proposal>>,
+}
+
+/// An event produced by a received frame.
+pub(crate) enum ChannelEvent {
+    /// The next message in order.
+    Message(Message<Proposal>),
+    /// Messages to or from this peer were lost.
+    Lost(u64),
+}
+
+/// The ordered channels to and from all peers.
+#[derive(Default)]
+pub(crate) struct OrderedChannels {
+    to: BTreeMap<HostId, SendState>,
+    from: BTreeMap<HostId, ReceiveState>,
+}
+
+impl OrderedChannels {
+    /// Assigns `message` a sequence number and returns the encoded frame.
+    pub(crate) fn encode_frame(&mut self, to: HostId, message: Message<Proposal>, now_ns: u64) -> Vec<u8> {
+        let out = self.to.entry(to).or_default();
+        if out.session == 0 {
+            // Session IDs increase across restarts. Add 1 because 0 means that there is no session.
+            out.session = now_ns + 1;
+        }
+        let mut number = 0;
+        if let Message::SequencePaxos(_) = message {
+            out.last += 1;
+            number = out.last;
+            out.unacked.insert(
+                number,
+                UnackedMessage { message: message.clone(), first_sent_ns: now_ns, last_sent_ns: now_ns },
+            );
+        }
+        let session = out.session;
+        encode(&SequencedMessage { session, number, ack: self.ack_for(to), message })
+    }
+
+    fn ack_for(&self, peer: HostId) -> (u64, u64) {
+        self.from.get(&peer).map_or((0, 0), |from| (from.session, from.last))
+    }
+
+    /// Decodes a frame from a peer and returns the events that can now be delivered, in order.
+    pub(crate) fn receive_frame(&mut self, from: HostId, bytes: &[u8]) -> Vec<ChannelEvent> {
+        let Some(SequencedMessage { session, number, ack, message }) = decode(bytes) else { return Vec::new() };
+        if let Some(out) = self.to.get_mut(&from).filter(|out| out.session == ack.0) {
+            out.unacked = out.unacked.split_off(&(ack.1 + 1));
+        }
+        if number == 0 {
+            return vec![ChannelEvent::Message(message)];
+        }
+        let incoming = self.from.entry(from).or_default();
+        let mut events = Vec::new();
+        if session > incoming.session {
+            // The first session does not replace another, so nothing was lost.
+            if incoming.session > 0 {
+                events.push(ChannelEvent::Lost(u64::from(from.0)));
+            }
+            *incoming = ReceiveState { session, ..ReceiveState::default() };
+        }
+        if session == incoming.session && number > incoming.last {
+            incoming.out_of_order.insert(number, message);
+        }
+        while let Some(message) = incoming.out_of_order.remove(&(incoming.last + 1)) {
+            incoming.last += 1;
+            events.push(ChannelEvent::Message(message));
+        }
+        events
+    }
+
+    /// Returns the frames to resend and the peers whose sessions timed out.
+    pub(crate) fn poll_timeouts(&mut self, now_ns: u64) -> (Vec<(HostId, Vec<u8>)>, Vec<HostId>) {
+        let (mut frames, mut reset_peers) = (Vec::new(), Vec::new());
+        for (to, out) in &mut self.to {
+            let Some((_, oldest)) = out.unacked.first_key_value() else { continue };
+            if now_ns - oldest.first_sent_ns > SESSION_TIMEOUT_NS {
+                *out = SendState { session: now_ns + 1, ..SendState::default() };
+                reset_peers.push(*to);
+                continue;
+            }
+            let overdue =
+                out.unacked.iter_mut().filter(|(_, unacked)| now_ns - unacked.last_sent_ns > RESEND_TIMEOUT_NS);
+            for (number, unacked) in overdue.take(MAX_RESEND_BATCH) {
+                unacked.last_sent_ns = now_ns;
+                let ack = self.from.get(to).map_or((0, 0), |from| (from.session, from.last));
+                let (session, number, message) = (out.session, *number, unacked.message.clone());
+                frames.push((*to, encode(&SequencedMessage { session, number, ack, message })));
+            }
+        }
+        (frames, reset_peers)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use omnipaxos::ballot_leader_election::Ballot;
+    use omnipaxos::messages::sequence_paxos::{PaxosMessage, PaxosMsg, PrepareReq};
+
+    const ONE: HostId = HostId(1);
+    const TWO: HostId = HostId(2);
+    const NONE: [u32; 0] = [];
+
+    fn message(n: u32) -> Message<Proposal> {
+        let msg = PaxosMsg::PrepareReq(PrepareReq { n: Ballot::with(1, n, 0, 2) });
+        Message::SequencePaxos(PaxosMessage { from: 2, to: 1, msg })
+    }
+
+    fn numbers(events: Vec<ChannelEvent>) -> Vec<u32> {
+        let number = |events| match events {
+            ChannelEvent::Message(Message::SequencePaxos(PaxosMessage {
+                msg: PaxosMsg::PrepareReq(request), ..
+            })) => request.n.n,
+            ChannelEvent::Message(_) => panic!("unexpected message"),
+            ChannelEvent::Lost(_) => 0,
+        };
+        events.into_iter().map(number).collect()
+    }
+
+    #[test]
+    fn messages_are_delivered_once_and_in_order() {
+        let (mut two, mut one) = (OrderedChannels::default(), OrderedChannels::default());
+        let frames: Vec<Vec<u8>> = (1..=3).map(|n| two.encode_frame(ONE, message(n), 7)).collect();
+        assert_eq!(numbers(one.receive_frame(TWO, &frames[0])), [1]);
+        assert_eq!(numbers(one.receive_frame(TWO, &frames[2])), NONE, "the second message is missing");
+        assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), [2, 3]);
+        assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), NONE, "duplicates are dropped");
+        // Any frame in the opposite direction acknowledges all three.
+        let back = one.encode_frame(TWO, message(1), 9);
+        two.receive_frame(ONE, &back);
+        assert!(two.poll_timeouts(7 + 2 * RESEND_TIMEOUT_NS).0.is_empty());
+    }
+
+    #[test]
+    fn lost_message_is_resent_until_session_times_out() {
+        let (mut two, mut one) = (OrderedChannels::default(), OrderedChannels::default());
+        let lost = two.encode_frame(ONE, message(1), 0);
+        let held = two.encode_frame(ONE, message(2), 0);
+        assert_eq!(numbers(one.receive_frame(TWO, &held)), NONE);
+        assert!(two.poll_timeouts(RESEND_TIMEOUT_NS).0.is_empty(), "the resend timeout has not expired");
+        let (resent, reset_peers) = two.poll_timeouts(RESEND_TIMEOUT_NS + 1);
+        assert!(reset_peers.is_empty());
+        assert_eq!(resent.len(), 2);
+        assert_eq!(numbers(one.receive_frame(TWO, &resent[0].1)), [1, 2]);
+        let (resent, reset_peers) = two.poll_timeouts(SESSION_TIMEOUT_NS + 1);
+        assert!(
+            resent.is_empty() && reset_peers == [ONE],
+            "the sender is notified of the loss and starts a new session"
+        );
+        let new = two.encode_frame(ONE, message(9), SESSION_TIMEOUT_NS + 2);
+        assert_eq!(numbers(one.receive_frame(TWO, &new)), [0, 9], "the receiver is notified of the loss");
+        assert_eq!(numbers(one.receive_frame(TWO, &lost)), NONE, "frames of the old session are dropped");
+    }
+}

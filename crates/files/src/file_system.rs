@@ -1,0 +1,541 @@
+//! The file system as processes see it: files, directories and links, independent of any kernel.
+//!
+//! Every operation takes place at the time last passed to [`FileSystem::set_time`]. Durability is handled in
+//! [`durability`](super::power).
+
+pub use super::directory::{Directory, FileName, InodeId};
+use nix::errno::Errno;
+use nix::libc::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_ISGID};
+use schism_disk::content::PAGE_SIZE;
+use schism_disk::crash_model::CrashModel;
+use schism_disk::faults::{DiskFaults, IoOutcome, OperationCounter};
+use schism_disk::file::SimFile;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+/// The inode number of the root directory.
+pub const ROOT_INODE: InodeId = 1;
+/// The maximum length of a file name, in bytes.
+pub const MAX_NAME_LEN: usize = 255;
+/// The maximum length of a file, in bytes.
+const MAX_FILE_LEN: u64 = i64::MAX as u64;
+
+/// An in-memory file system that tracks durability and injects disk faults.
+pub struct FileSystem {
+    pub(super) crash_model: CrashModel,
+    pub(super) inodes: BTreeMap<InodeId, Inode>,
+    pub(super) next_inode: InodeId,
+    /// The time of the last operation. Each change has a distinct time, except for the two halves of a rename.
+    pub(super) now: u64,
+    /// The time up to which the journal has been committed.
+    pub(super) committed: u64,
+    /// The directories with entries that are not durable.
+    pub(super) dirty_dirs: BTreeSet<InodeId>,
+    /// The number of pages in use.
+    pub(super) pages: u64,
+    pub(super) max_pages: u64,
+    pub(super) faults: DiskFaults,
+    pub(super) counter: OperationCounter,
+    pub(super) reads: u64,
+    pub(super) syncs: u64,
+    pub(super) synced: u64,
+    failures: u64,
+    pub(super) is_off: bool,
+}
+
+/// A file, directory, link or special file, independent of its names.
+pub(super) struct Inode {
+    pub kind: InodeKind,
+    pub meta: FileAttributes,
+    /// The number of directory entries that refer to the inode.
+    pub link_count: u32,
+    /// The number of subdirectories.
+    pub subdir_count: u32,
+    /// The number of other references: lookups, and unsynced changes that may need to be undone.
+    pub ref_count: u64,
+    /// The time of the last change of any kind.
+    pub touched: u64,
+}
+
+pub(super) enum InodeKind {
+    File(SimFile),
+    Directory(Directory),
+    Symlink(Vec<u8>),
+    /// A named pipe, socket or device.
+    Special,
+}
+
+/// The attributes of an inode, which always survive a power loss. Times are in nanoseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct FileAttributes {
+    /// The file type and permissions, as in `st_mode`.
+    pub mode: u32,
+    /// The user ID of the owner.
+    pub user: u32,
+    /// The group ID of the owner.
+    pub group: u32,
+    /// The device number of a device file.
+    pub device: u32,
+    /// The access time. It changes only when set explicitly.
+    pub accessed: u64,
+    /// The time of the last change to the contents.
+    pub modified: u64,
+    /// The time of the last change to the contents or attributes.
+    pub changed: u64,
+}
+
+/// The result of `stat(2)`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FileStat {
+    /// The inode number.
+    pub id: InodeId,
+    /// The stored attributes.
+    pub meta: FileAttributes,
+    /// The length in bytes.
+    pub length: u64,
+    /// The number of pages in use.
+    pub pages: u64,
+    /// The number of hard links.
+    pub links: u32,
+}
+
+impl FileSystem {
+    /// Creates an empty file system with a capacity of `bytes`.
+    ///
+    /// # Panics
+    /// Panics if the root directory is missing after its creation, which would be a bug.
+    pub fn new(crash_model: CrashModel, bytes: u64) -> FileSystem {
+        let mut files = FileSystem {
+            crash_model,
+            inodes: BTreeMap::new(),
+            next_inode: ROOT_INODE,
+            now: 1,
+            committed: 0,
+            dirty_dirs: BTreeSet::new(),
+            pages: 0,
+            max_pages: bytes / PAGE_SIZE,
+            faults: DiskFaults::default(),
+            counter: OperationCounter::default(),
+            reads: 0,
+            syncs: 0,
+            synced: 0,
+            failures: 0,
+            is_off: false,
+        };
+        let meta = FileAttributes { mode: S_IFDIR | 0o755, ..FileAttributes::default() };
+        files.add_inode(InodeKind::Directory(Directory::new(ROOT_INODE)), meta);
+        files.inodes.get_mut(&ROOT_INODE).expect("the root was just added").link_count = 1;
+        files
+    }
+
+    /// Sets the time of the next operation, in nanoseconds since the Unix epoch. The time always advances by at least 1
+    /// ns.
+    pub fn set_time(&mut self, now: u64) {
+        self.now = now.max(self.now + 1);
+    }
+
+    /// Returns the time of the last operation.
+    pub fn now(&self) -> u64 {
+        self.now
+    }
+
+    /// Returns the number of syncs and the number of injected failures, including corrupted reads.
+    pub fn sync_and_failure_counts(&self) -> (u64, u64) {
+        (self.syncs, self.failures)
+    }
+
+    /// Returns the number of file changes that syncs have made durable.
+    pub fn synced_changes(&self) -> u64 {
+        self.synced
+    }
+
+    /// Counts an injected failure and returns `error`.
+    pub(super) fn injected(&mut self, error: Errno) -> Errno {
+        self.failures += 1;
+        error
+    }
+
+    /// Returns the total and the free number of pages.
+    pub fn total_and_free_pages(&self) -> (u64, u64) {
+        (self.max_pages, if self.faults.full { 0 } else { self.max_pages.saturating_sub(self.pages) })
+    }
+
+    /// Returns the current duration of a sync.
+    pub fn sync_latency(&self) -> Duration {
+        self.faults.sync_latency
+    }
+
+    /// Replaces the active faults.
+    pub fn set_faults(&mut self, faults: DiskFaults) {
+        self.counter.set_faults(&faults.fails_at, faults.power_at);
+        self.faults = faults;
+    }
+
+    fn add_inode(&mut self, kind: InodeKind, meta: FileAttributes) -> InodeId {
+        let (id, now) = (self.next_inode, self.now);
+        self.next_inode += 1;
+        let meta = FileAttributes { accessed: now, modified: now, changed: now, ..meta };
+        self.inodes.insert(id, Inode { kind, meta, link_count: 0, subdir_count: 0, ref_count: 0, touched: now });
+        id
+    }
+
+    pub(super) fn inode(&mut self, id: InodeId) -> Result<&mut Inode, Errno> {
+        self.inodes.get_mut(&id).ok_or(Errno::ENOENT)
+    }
+
+    fn directory(&mut self, id: InodeId) -> Result<&mut Directory, Errno> {
+        match &mut self.inode(id)?.kind {
+            InodeKind::Directory(dir) => Ok(dir),
+            _ => Err(Errno::ENOTDIR),
+        }
+    }
+
+    fn file(&mut self, id: InodeId) -> Result<&mut SimFile, Errno> {
+        match &mut self.inode(id)?.kind {
+            InodeKind::File(file) => Ok(file),
+            InodeKind::Directory(_) => Err(Errno::EISDIR),
+            _ => Err(Errno::EINVAL),
+        }
+    }
+
+    /// Returns the status of an inode.
+    ///
+    /// # Errors
+    /// Returns `ENOENT` if the inode does not exist.
+    pub fn stat(&mut self, id: InodeId) -> Result<FileStat, Errno> {
+        let Inode { kind, meta, link_count, subdir_count, .. } = self.inode(id)?;
+        let (length, pages, links) = match kind {
+            InodeKind::File(file) => (file.length(), file.page_count(), *link_count),
+            InodeKind::Directory(_) => (PAGE_SIZE, 1, *link_count * 2 + *subdir_count),
+            InodeKind::Symlink(to) => (to.len() as u64, 0, *link_count),
+            InodeKind::Special => (0, 0, *link_count),
+        };
+        Ok(FileStat { id, meta: *meta, length, pages, links })
+    }
+
+    /// Returns the inode that `set_entry` refers to in a directory.
+    ///
+    /// # Errors
+    /// Returns `ENAMETOOLONG`, `ENOTDIR` or `ENOENT`, as path resolution does.
+    pub fn lookup(&mut self, dir: InodeId, name: &[u8]) -> Result<InodeId, Errno> {
+        if name.len() > MAX_NAME_LEN {
+            return Err(Errno::ENAMETOOLONG);
+        }
+        self.directory(dir)?.get(name).ok_or(Errno::ENOENT)
+    }
+
+    /// Returns the name, inode number and `st_mode` of each entry in a directory, including `.` and `..`.
+    ///
+    /// # Errors
+    /// Returns an error if the inode does not exist or is not a directory.
+    pub fn read_dir(&mut self, dir: InodeId) -> Result<Vec<(FileName, InodeId, u32)>, Errno> {
+        let parent = self.directory(dir)?.parent;
+        let names: Vec<(FileName, InodeId)> =
+            self.directory(dir)?.entries().map(|(name, id)| (name.clone(), id)).collect();
+        let dot_entries = [(b".".to_vec(), dir), (b"..".to_vec(), parent)];
+        let mode = |id: &InodeId| self.inodes.get(id).map_or(S_IFREG, |node| node.meta.mode);
+        Ok(dot_entries.into_iter().chain(names).map(|(name, id)| (name, id, mode(&id))).collect())
+    }
+
+    /// Creates an inode of the type given by `meta.mode` or, if `link` is set, a symbolic link to that target.
+    ///
+    /// # Errors
+    /// Returns the errors of mknod(2), mkdir(2) or symlink(2), including injected ones.
+    pub fn create(
+        &mut self,
+        dir: InodeId,
+        name: &[u8],
+        mut meta: FileAttributes,
+        link: Option<&[u8]>,
+    ) -> Result<InodeId, Errno> {
+        self.check_can_add(dir, name)?;
+        let parent_meta = self.inode(dir)?.meta;
+        let kind = match (meta.mode & S_IFMT, link) {
+            (_, Some(to)) => {
+                meta.mode = S_IFLNK | 0o777;
+                InodeKind::Symlink(to.to_vec())
+            }
+            (S_IFREG, _) => InodeKind::File(SimFile::default()),
+            (S_IFDIR, _) => InodeKind::Directory(Directory::new(dir)),
+            _ => InodeKind::Special,
+        };
+        if parent_meta.mode & S_ISGID != 0 {
+            meta.group = parent_meta.group;
+            if matches!(kind, InodeKind::Directory(_)) {
+                meta.mode |= S_ISGID;
+            }
+        }
+        let id = self.add_inode(kind, meta);
+        self.set_entry(dir, name, Some(id));
+        Ok(id)
+    }
+
+    /// Checks that `set_entry` can be added to a directory.
+    fn check_can_add(&mut self, dir: InodeId, name: &[u8]) -> Result<(), Errno> {
+        self.check_writable()?;
+        match self.lookup(dir, name) {
+            Ok(_) => Err(Errno::EEXIST),
+            // Entries cannot be created in a removed directory.
+            Err(Errno::ENOENT) if self.inode(dir)?.link_count == 0 => Err(Errno::ENOENT),
+            Err(Errno::ENOENT) if self.faults.full => Err(self.injected(Errno::ENOSPC)),
+            Err(Errno::ENOENT) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn check_writable(&mut self) -> Result<(), Errno> {
+        match (self.is_off, self.faults.fails) {
+            (true, _) => Err(Errno::EIO),
+            (_, true) => Err(self.injected(Errno::EIO)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Points a directory entry at an inode, or removes the entry.
+    fn set_entry(&mut self, dir: InodeId, name: &[u8], to: Option<InodeId>) {
+        let (now, journal_time) = (self.now, self.crash_model.metadata_journal_time(self.now));
+        let directory = self.directory(dir).expect("the caller has checked the directory");
+        let before = directory.get(name);
+        directory.set(name, to, now, journal_time);
+        self.dirty_dirs.insert(dir);
+        for (id, is_new) in before.map(|id| (id, false)).into_iter().chain(to.map(|id| (id, true))) {
+            let node = self.inodes.get_mut(&id).expect("directory entries refer to existing inodes");
+            node.link_count = if is_new { node.link_count + 1 } else { node.link_count - 1 };
+            node.ref_count += u64::from(!is_new);
+            (node.touched, node.meta.changed) = (now, now);
+            if let InodeKind::Directory(inner) = &mut node.kind {
+                inner.parent = if is_new { dir } else { inner.parent };
+                let parent = self.inodes.get_mut(&dir).expect("the directory exists");
+                parent.subdir_count = if is_new { parent.subdir_count + 1 } else { parent.subdir_count - 1 };
+            }
+        }
+        let parent = self.inodes.get_mut(&dir).expect("the directory exists");
+        (parent.touched, parent.meta.modified, parent.meta.changed) = (now, now, now);
+    }
+
+    /// Creates a hard link.
+    ///
+    /// # Errors
+    /// Returns the errors of link(2), including injected ones.
+    pub fn link(&mut self, id: InodeId, dir: InodeId, name: &[u8]) -> Result<(), Errno> {
+        self.check_can_add(dir, name)?;
+        match self.inode(id)?.kind {
+            InodeKind::Directory(_) => Err(Errno::EPERM),
+            _ => {
+                self.set_entry(dir, name, Some(id));
+                Ok(())
+            }
+        }
+    }
+
+    /// Removes a directory entry, like rmdir(2) if `is_dir` is set and like unlink(2) otherwise.
+    ///
+    /// # Errors
+    /// Returns the errors of those system calls, including injected ones.
+    pub fn remove(&mut self, dir: InodeId, name: &[u8], is_dir: bool) -> Result<(), Errno> {
+        self.check_writable()?;
+        let id = self.lookup(dir, name)?;
+        match (&self.inode(id)?.kind, is_dir) {
+            (InodeKind::Directory(inner), true) if !inner.is_empty() => return Err(Errno::ENOTEMPTY),
+            (InodeKind::Directory(_), false) => return Err(Errno::EISDIR),
+            (InodeKind::Directory(_), true) | (_, false) => {}
+            (_, true) => return Err(Errno::ENOTDIR),
+        }
+        self.set_entry(dir, name, None);
+        Ok(())
+    }
+
+    /// Renames an entry. An existing target is replaced or, if `exchange` is set, swapped with the source.
+    ///
+    /// # Errors
+    /// Returns the errors of rename(2), including injected ones.
+    pub fn rename(&mut self, from: (InodeId, &[u8]), to: (InodeId, &[u8]), exchange: bool) -> Result<(), Errno> {
+        self.check_writable()?;
+        let id = self.lookup(from.0, from.1)?;
+        let replaced = match self.lookup(to.0, to.1) {
+            Ok(replaced) => Some(replaced),
+            Err(Errno::ENOENT) if !exchange && self.inode(to.0)?.link_count > 0 => None,
+            Err(error) => return Err(error),
+        };
+        if replaced == Some(id) {
+            return Ok(());
+        }
+        if exchange {
+            self.set_entry(from.0, from.1, replaced);
+            self.set_entry(to.0, to.1, Some(id));
+            return Ok(());
+        }
+        let is_dir = matches!(self.inode(id)?.kind, InodeKind::Directory(_));
+        if let Some(replaced) = replaced {
+            match (&self.inode(replaced)?.kind, is_dir) {
+                (InodeKind::Directory(inner), true) if !inner.is_empty() => return Err(Errno::ENOTEMPTY),
+                (InodeKind::Directory(_), false) => return Err(Errno::EISDIR),
+                (InodeKind::Directory(_), true) | (_, false) => {}
+                (_, true) => return Err(Errno::ENOTDIR),
+            }
+            // ext4 writes the new content before it journals the rename.
+            let now = self.now;
+            if let (CrashModel::Ext4, Ok(file)) = (self.crash_model, self.file(id)) {
+                file.bind_to_journal(now);
+            }
+        }
+        self.set_entry(from.0, from.1, None);
+        self.set_entry(to.0, to.1, Some(id));
+        Ok(())
+    }
+
+    /// Returns the target of a symbolic link.
+    ///
+    /// # Errors
+    /// Returns an error if the inode does not exist or is not a symbolic link.
+    pub fn read_link(&mut self, id: InodeId) -> Result<Vec<u8>, Errno> {
+        match &self.inode(id)?.kind {
+            InodeKind::Symlink(to) => Ok(to.clone()),
+            _ => Err(Errno::EINVAL),
+        }
+    }
+
+    /// Sets the attributes of an inode.
+    ///
+    /// # Errors
+    /// Returns an error if the inode does not exist, or if the disk is failing or powered off.
+    pub fn set_attributes(&mut self, id: InodeId, meta: FileAttributes) -> Result<(), Errno> {
+        self.check_writable()?;
+        let now = self.now;
+        let node = self.inode(id)?;
+        (node.meta, node.touched) = (meta, now);
+        Ok(())
+    }
+
+    /// Appends up to `length` bytes of a file, starting at `offset`, to `out`.
+    ///
+    /// # Errors
+    /// Returns an error if the inode is not a regular file or the disk is failing.
+    pub fn read(&mut self, id: InodeId, offset: u64, length: u64, out: &mut Vec<u8>) -> Result<(), Errno> {
+        // Reads succeed even without power, because a process that has mapped the file could not handle an error.
+        if self.faults.fails {
+            return Err(self.injected(Errno::EIO));
+        }
+        let start = out.len();
+        self.file(id)?.read(offset, length, out);
+        self.maybe_corrupt(&mut out[start..]);
+        Ok(())
+    }
+
+    /// Applies a change to a file's contents. `end` is the length that the file must reach, and `written` is the byte
+    /// range of a write.
+    fn modify_file(
+        &mut self,
+        id: InodeId,
+        end: u64,
+        written: Option<Range<u64>>,
+        change: impl FnOnce(&mut SimFile, CrashModel, u64),
+    ) -> Result<(), Errno> {
+        self.check_writable()?;
+        let (crash_model, now, durable_up_to) = (self.crash_model, self.now, self.durable_horizon());
+        let file = self.file(id)?;
+        let (before, grows) = (file.page_count(), end > file.length());
+        if end > MAX_FILE_LEN {
+            return Err(Errno::EFBIG);
+        }
+        if grows && self.faults.full {
+            return Err(self.injected(Errno::ENOSPC));
+        }
+        if grows && self.pages >= self.max_pages {
+            self.sync_directories();
+            if self.pages >= self.max_pages {
+                return Err(Errno::ENOSPC);
+            }
+        }
+        let outcome = self.counter.record(written.map(|range| (id, range)));
+        if outcome == IoOutcome::Failed {
+            return Err(self.injected(Errno::EIO));
+        }
+        let file = self.file(id)?;
+        file.discard_durable_undo(&durable_up_to);
+        change(file, crash_model, now);
+        self.pages = self.pages + self.file(id)?.page_count() - before;
+        let node = self.inode(id)?;
+        (node.touched, node.meta.modified, node.meta.changed) = (now, now, now);
+        match outcome {
+            IoOutcome::PowerLost => Err(self.cut_power()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes `bytes` to a file at `offset`.
+    ///
+    /// # Errors
+    /// Returns the errors of write(2), including injected ones.
+    pub fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) -> Result<(), Errno> {
+        let end = offset.checked_add(bytes.len() as u64).ok_or(Errno::EFBIG)?;
+        self.modify_file(id, end, Some(offset..end), |file, _, now| file.write(offset, bytes, now))
+    }
+
+    /// Truncates a file or extends it with zeros.
+    ///
+    /// # Errors
+    /// Returns the errors of ftruncate(2), including injected ones.
+    pub fn set_length(&mut self, id: InodeId, length: u64) -> Result<(), Errno> {
+        self.modify_file(id, length, None, |file, crash_model, now| file.set_length(length, crash_model, now))
+    }
+
+    /// Zeroes a range of a file. The file grows to `end` unless `keeps_length` is set.
+    ///
+    /// # Errors
+    /// Returns the errors of fallocate(2), including injected ones.
+    pub fn zero_range(&mut self, id: InodeId, at: u64, end: u64, keeps_length: bool) -> Result<(), Errno> {
+        self.modify_file(id, if keeps_length { 0 } else { end }, None, |file, crash_model, now| {
+            file.clear(at, end, crash_model, now);
+            if !keeps_length && end > file.length() {
+                file.set_length(end, crash_model, now);
+            }
+        })
+    }
+
+    /// Returns the next offset at or after `from` that is data or a hole, like `SEEK_DATA` and `SEEK_HOLE`.
+    ///
+    /// # Errors
+    /// Returns `ENXIO` if there is none, or another error if the inode is not a regular file.
+    pub fn seek(&mut self, id: InodeId, from: u64, data: bool) -> Result<u64, Errno> {
+        self.file(id)?.seek(from, data).ok_or(Errno::ENXIO)
+    }
+
+    /// Records that a file descriptor was closed.
+    pub fn close(&mut self, id: InodeId) {
+        let (crash_model, now) = (self.crash_model, self.now);
+        if let (CrashModel::Ext4, Ok(file)) = (crash_model, self.file(id))
+            && std::mem::take(&mut file.was_emptied)
+        {
+            file.bind_to_journal(now);
+        }
+    }
+
+    /// Adds a reference that keeps an inode alive even without any links.
+    pub fn retain(&mut self, id: InodeId) {
+        if let Some(node) = self.inodes.get_mut(&id) {
+            node.ref_count += 1;
+        }
+    }
+
+    /// Drops `record` references to an inode, and frees it if it is then unused.
+    pub fn release(&mut self, id: InodeId, count: u64) {
+        if let Some(node) = self.inodes.get_mut(&id) {
+            node.ref_count = node.ref_count.saturating_sub(count);
+            self.free_if_unused(id);
+        }
+    }
+
+    /// Frees an inode if it has no links and no references.
+    fn free_if_unused(&mut self, id: InodeId) {
+        let Some(node) = self.inodes.get(&id).filter(|node| node.link_count == 0 && node.ref_count == 0) else {
+            return;
+        };
+        if let InodeKind::File(file) = &node.kind {
+            self.pages -= file.page_count();
+        }
+        self.inodes.remove(&id);
+        self.dirty_dirs.remove(&id);
+    }
+}

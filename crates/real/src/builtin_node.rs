@@ -1,0 +1,148 @@
+//! Runs a node of a built-in system as a process. The code is the same as in the simulator, but it uses real sockets, a
+//! real file and real time. Its events are sent to the supervisor.
+
+use super::clock::RunClock;
+use super::tcp_rpc::TcpRpc;
+use schism::host::Host;
+use schism::host::external_io::ExternalIo;
+use schism::host::fabric::{Fabric, FabricConfig};
+use schism::host::recorder::Recorder;
+use schism::run::{System, build_deployment, plan};
+use schism::scenario::Scenario;
+use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
+use schism::trace::{Event, HostId};
+use serde::{Deserialize, Serialize};
+use std::io::{self, Read, Write};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpSocket;
+
+/// The hidden subcommand that runs a node.
+pub(crate) const SUBCOMMAND: &str = "real-node";
+/// The interval between checks for panicked tasks.
+const PANIC_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The exit code of a node after a panic in a task or the main thread.
+pub(super) const PANIC_EXIT_CODE: i32 = 101;
+/// The prefix of the last stderr line of a node whose task panicked.
+const PANIC_PREFIX: &str = "schism: the node panicked: ";
+
+/// The configuration that a node process reads from standard input.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct NodeConfig {
+    /// The scenario as TOML.
+    pub scenario: String,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The system to run.
+    pub system: System,
+    /// The host of this node.
+    pub node: HostId,
+    /// The path of the node's data file.
+    pub disk: PathBuf,
+    /// The start of the run on the monotonic clock, in nanoseconds.
+    pub started_ns: u64,
+}
+
+/// Reads a [`NodeConfig`] from standard input and runs that node until it is killed, writing its events to standard
+/// output.
+///
+/// # Errors
+/// Returns an error if the configuration is missing or invalid, or if the runtime cannot be created.
+pub(crate) fn serve() -> io::Result<()> {
+    let mut text = String::new();
+    io::stdin().lock().read_to_string(&mut text)?;
+    let config: NodeConfig = serde_json::from_str(&text)?;
+    let scenario = Scenario::parse("the scenario of the run", &config.scenario).map_err(io::Error::other)?;
+    let plan = build_plan(&scenario, config.seed);
+    let world = &plan.world;
+    let names = world.topology.names.clone();
+    let clock = Arc::new(RunClock::from_start_ns(config.started_ns));
+    let recorder =
+        Recorder::new(names.clone(), world.topology.nodes).with_clock(clock).with_listener(Box::new(write_event));
+    let fabric_config = FabricConfig {
+        seed: world.seed,
+        latency_ns: world.latency_ns.clone(),
+        active: world.initial_fault_state().map_err(io::Error::other)?,
+        message_faults: None,
+    };
+    let transport = Arc::new(TcpRpc::new(Box::new(|_| TcpSocket::new_v4())));
+    let external_io = ExternalIo { transport, disk: Some(config.disk.clone()) };
+    let fabric = Arc::new(Fabric::new(recorder, names, fabric_config).with_external_io(external_io));
+    let cluster = config.system.instantiate(&scenario, &build_deployment(&scenario, &plan)).cluster;
+    let host = Host::new(config.node, fabric.clone());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    tokio::task::LocalSet::new().block_on(&runtime, async {
+        host.spawn(cluster.node_process(host.clone()));
+        loop {
+            tokio::time::sleep(PANIC_POLL_INTERVAL).await;
+            if let Some(panic) = fabric.processes().take_panics().first() {
+                let message = panic.message.replace('\n', " ");
+                // If stderr is closed, the exit code still reports the panic.
+                let _ = writeln!(io::stderr(), "{PANIC_PREFIX}{message}");
+                std::process::exit(PANIC_EXIT_CODE);
+            }
+        }
+    })
+}
+
+/// Extracts the panic message from the last output lines of a node.
+pub(super) fn panic_message(last_lines: &str) -> String {
+    let task_panic = last_lines.lines().rev().find_map(|line| line.strip_prefix(PANIC_PREFIX));
+    task_panic.unwrap_or(last_lines).to_owned()
+}
+
+/// Writes and flushes an event, so that it is not lost if the process is killed.
+fn write_event(event: &Event) {
+    let bytes = postcard::to_stdvec(event).expect("an event always encodes");
+    let mut frame = (bytes.len() as u32).to_be_bytes().to_vec();
+    frame.extend(bytes);
+    // Ignore errors: if the supervisor has exited, this process is being killed too.
+    let _ = io::stdout().write_all(&frame).and_then(|()| io::stdout().flush());
+}
+
+/// Calls `on_event` for each event that a node process writes, until its output ends.
+pub(crate) fn read_events(output: &mut impl Read, mut on_event: impl FnMut(&Event)) {
+    let mut length = [0; 4];
+    while output.read_exact(&mut length).is_ok() {
+        let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
+        if output.read_exact(&mut bytes).is_err() {
+            return;
+        }
+        let Ok(event) = postcard::from_bytes(&bytes) else { return };
+        on_event(&event);
+    }
+}
+
+/// The client side of a built-in system whose nodes run in other processes.
+pub(crate) struct RemoteCluster(pub Arc<dyn Cluster>);
+
+impl Cluster for RemoteCluster {
+    fn node_process(&self, _host: Host) -> ProcessFuture {
+        unreachable!("the nodes run as operating system processes")
+    }
+
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
+        self.0.attempt(attempt)
+    }
+
+    fn can_retry(&self, operation: u32) -> bool {
+        self.0.can_retry(operation)
+    }
+
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        self.0.reconfigure(request)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn panic_message_is_extracted_from_the_last_lines() {
+        let task_panic = format!("a backtrace\n{PANIC_PREFIX}at src/x.rs:1: no such entry\n");
+        assert_eq!(panic_message(&task_panic), "at src/x.rs:1: no such entry");
+        assert_eq!(panic_message("thread 'main' panicked at src/x.rs:1"), "thread 'main' panicked at src/x.rs:1");
+    }
+}

@@ -1,0 +1,316 @@
+//! The supervisor process, which owns all resources of a run. It is the first process in its PID namespace, so the
+//! kernel kills all other processes of the run when it exits for any reason.
+
+use super::builtin_node::{self, NodeConfig, RemoteCluster};
+use super::clock::RunClock;
+use super::disks::{CrashModelArg, DiskStats};
+use super::driver::Driver;
+use super::error::RealRunError;
+use super::ineffective;
+use super::namespace::NetworkNamespaces;
+use super::nodes::{EventListener, NodeProcesses};
+use super::router::{DeliveryLag, Router};
+use super::store::{self, StoreClient, ThirdPartyCluster};
+use super::system_spec::{self, ClusterLayout, ProcessSpec, SystemSpec, SystemSpecError};
+use super::tcp_rpc::TcpRpc;
+use nix::mount::{MsFlags, mount};
+use schism::clients::ClientWorkload;
+use schism::fault::active_faults::Topology;
+use schism::fault::message_chaos::MessageFault;
+use schism::fault::model::IneffectiveFault;
+use schism::history::History;
+use schism::host::external_io::ExternalIo;
+use schism::host::fabric::{Fabric, FabricConfig};
+use schism::host::processes::NodePanic;
+use schism::host::recorder::Recorder;
+use schism::run::{RunPlan, System, build_deployment, plan};
+use schism::scenario::Scenario;
+use schism::sim::Workload;
+use schism::systems::Cluster;
+use schism::trace::{Event, HostId, Trace};
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, Read, Write};
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use tokio::net::TcpSocket;
+
+/// The hidden subcommand that runs the supervisor.
+pub(crate) const SUBCOMMAND: &str = "real-supervisor";
+/// The mount point of a private tmpfs for node data, which disappears with the run. This directory exists on every
+/// Linux system and contains no programs.
+const DATA_ROOT: &str = "/dev/shm";
+/// The running executable, even if its file has since been replaced.
+const SELF_EXE: &str = "/proc/self/exe";
+
+/// The description of a run, which is sent to the supervisor.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RunRequest {
+    /// The scenario as TOML.
+    pub scenario: String,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The system to run.
+    pub system: SystemUnderTest,
+    /// The model of which unsynced data a power loss discards.
+    pub crash_model: CrashModelArg,
+}
+
+/// The system whose nodes run as real processes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SystemUnderTest {
+    /// A third-party system.
+    ThirdParty(Box<SystemSpec>),
+    /// One of schism's built-in systems.
+    Builtin(System),
+}
+
+impl SystemUnderTest {
+    /// Looks up a built-in system by name, or a third-party system by name or path.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such system or its file is invalid.
+    pub(crate) fn resolve(name_or_path: &str) -> Result<SystemUnderTest, SystemSpecError> {
+        match name_or_path.parse() {
+            Ok(system) => Ok(SystemUnderTest::Builtin(system)),
+            Err(_) => system_spec::load(name_or_path).map(|spec| SystemUnderTest::ThirdParty(Box::new(spec))),
+        }
+    }
+
+    /// Returns the name used in outcomes.
+    pub(crate) fn name(&self) -> &str {
+        match self {
+            SystemUnderTest::ThirdParty(spec) => &spec.name,
+            SystemUnderTest::Builtin(system) => system.name(),
+        }
+    }
+
+    /// Returns the version of the system.
+    pub(crate) fn version(&self) -> String {
+        match self {
+            SystemUnderTest::ThirdParty(spec) => spec.query_version(),
+            SystemUnderTest::Builtin(_) => env!("CARGO_PKG_VERSION").to_owned(),
+        }
+    }
+
+    /// Returns a copy of `scenario` with this system's expected results.
+    pub(crate) fn with_expectations(&self, scenario: &Scenario) -> Scenario {
+        match self {
+            SystemUnderTest::ThirdParty(spec) => spec.with_expectations(scenario),
+            SystemUnderTest::Builtin(_) => scenario.clone(),
+        }
+    }
+}
+
+/// The raw results of a run, which the supervisor sends back.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SupervisorOutput {
+    /// All events, in order.
+    pub events: Vec<Event>,
+    /// The client history.
+    pub history: History,
+    /// The faults applied to individual messages, as JSON because their serialized form needs a self-describing format.
+    pub message_faults: String,
+    /// The faults that could not take effect.
+    pub ineffective: Vec<IneffectiveFault>,
+    /// The time in nanoseconds and the host of each injected disk failure.
+    pub disk_failures: Vec<(u64, HostId)>,
+    /// The panics of built-in nodes.
+    pub panics: Vec<NodePanic>,
+    /// The time at which the run ended, in nanoseconds.
+    pub ended_ns: u64,
+    /// The total size of the packets between nodes in bytes, including headers.
+    pub bytes_between_nodes: u64,
+    /// The lag with which the router delivered packets.
+    pub delivery_lag: DeliveryLag,
+    /// Disk statistics, if the scenario has disk faults.
+    pub disks: Option<DiskStats>,
+}
+
+/// Reads a request from standard input, performs the run and writes the result to standard output. Exits the process
+/// when standard input closes, which means that the parent is gone.
+///
+/// # Errors
+/// Returns an error if standard input or output fails, or if the request is invalid.
+pub(crate) fn serve() -> io::Result<()> {
+    let mut line = String::new();
+    io::stdin().lock().read_line(&mut line)?;
+    std::thread::spawn(|| {
+        let _ = io::stdin().lock().read(&mut [0]);
+        std::process::exit(1);
+    });
+    let output = supervise(&serde_json::from_str(&line)?).map_err(|error| error.to_string());
+    let bytes = postcard::to_stdvec(&output).map_err(io::Error::other)?;
+    io::stdout().lock().write_all(&bytes)?;
+    io::stdout().lock().flush()
+}
+
+fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
+    let scenario = Scenario::parse("the scenario of the run", &request.scenario)
+        .map_err(|error| RealRunError::Harness(error.to_string()))?;
+    let plan = build_plan(&scenario, request.seed);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| RealRunError::Harness(error.to_string()))?;
+    tokio::task::LocalSet::new().block_on(&runtime, run(request, &scenario, &plan))
+}
+
+async fn run(request: &RunRequest, scenario: &Scenario, plan: &RunPlan) -> Result<SupervisorOutput, RealRunError> {
+    let (driver, cluster) = set_up(request, scenario, plan).await?;
+    let clients = ClientWorkload::new(&plan.world, &plan.load, cluster, None);
+    let (fabric, router) = (driver.fabric.clone(), driver.router.clone());
+    for reason in
+        ineffective::classify_unsupported(scenario, &plan.world, matches!(request.system, SystemUnderTest::Builtin(_)))
+            .0
+    {
+        fabric.report_ineffective_fault(reason);
+    }
+    let driver = Rc::new(driver);
+    let panics = driver.clone().run(&clients).await?;
+    let disks = has_disk_faults(plan).then(|| driver.disks.take());
+    let output = SupervisorOutput { panics, disks, ..collect_output(&fabric, &router, &clients) };
+    if let Some(store) = &driver.store {
+        store.finish().await?;
+    }
+    Ok(output)
+}
+
+/// Creates the networks, the router and the nodes without starting any node process. Returns the driver and the
+/// clients' view of the cluster.
+async fn set_up<'a>(
+    request: &RunRequest,
+    scenario: &Scenario,
+    plan: &'a RunPlan,
+) -> Result<(Driver<'a>, Arc<dyn Cluster>), RealRunError> {
+    mount(Some("tmpfs"), DATA_ROOT, Some("tmpfs"), MsFlags::empty(), None::<&str>)
+        .map_err(|error| RealRunError::Harness(format!("cannot mount {DATA_ROOT}: {error}")))?;
+    let topology = &plan.world.topology;
+    let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
+    let networks = Arc::new(networks);
+    let clock = Arc::new(RunClock::default());
+    let fabric = build_fabric(plan, clock.clone(), networks.clone())?;
+    let router = Router::new(fabric.clone(), devices, &plan.world.latency_ns).map_err(RealRunError::Network)?;
+    let routing = router.clone();
+    std::thread::spawn(move || {
+        // The run is meaningless without the router.
+        routing.run().unwrap_or_else(|_| std::process::exit(1))
+    });
+    let (cluster, store, processes) = match &request.system {
+        SystemUnderTest::ThirdParty(spec) => third_party_parts(scenario, topology, spec, &networks, &fabric).await?,
+        SystemUnderTest::Builtin(system) => {
+            clock.start();
+            builtin_parts(request, *system, scenario, plan, clock.started_ns())
+        }
+    };
+    let disk = has_disk_faults(plan).then(|| request.crash_model.to_crash_model());
+    let nodes = topology.node_ids().zip(processes).map(|(node, processes)| {
+        let result =
+            NodeProcesses::new(node, &format!("{DATA_ROOT}/{node}"), processes, event_listener(fabric.clone()), disk);
+        result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
+    });
+    let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
+    let (world, statuses) = (&plan.world, RefCell::default());
+    let disks = RefCell::new(DiskStats { crash_model: request.crash_model, ..DiskStats::default() });
+    Ok((Driver { world, fabric, networks, router, clock, nodes, store, statuses, disks }, cluster))
+}
+
+/// Returns `true` if the plan has disk faults. Each node then gets its own fault-injecting disk instead of plain
+/// memory.
+fn has_disk_faults(plan: &RunPlan) -> bool {
+    plan.world.schedule.faults.iter().any(|fault| fault.kind.is_disk())
+}
+
+/// The clients' view of the cluster, the store client for a third-party system, and the processes of each node.
+type ClusterParts = (Arc<dyn Cluster>, Option<Rc<dyn StoreClient>>, Vec<Vec<ProcessSpec>>);
+
+async fn third_party_parts(
+    scenario: &Scenario,
+    topology: &Topology,
+    spec: &SystemSpec,
+    networks: &Arc<NetworkNamespaces>,
+    fabric: &Arc<Fabric>,
+) -> Result<ClusterParts, RealRunError> {
+    let layout = ClusterLayout::new(scenario, topology, spec.initial_leader, DATA_ROOT);
+    let (directory, timeout_ms) = (Path::new(DATA_ROOT).join("adapters"), scenario.timing.attempt_timeout_ms);
+    let store = store::start_client(&spec.protocol, topology, networks, &directory, timeout_ms).await?;
+    let processes = topology.node_ids().map(|node| layout.processes(spec, node));
+    let cluster = ThirdPartyCluster::new(store.clone(), fabric, spec.protocol.lock_session());
+    Ok((into_shared(cluster), Some(store), processes.collect()))
+}
+
+fn builtin_parts(
+    request: &RunRequest,
+    system: System,
+    scenario: &Scenario,
+    plan: &RunPlan,
+    started_ns: u64,
+) -> ClusterParts {
+    let cluster = system.instantiate(scenario, &build_deployment(scenario, plan)).cluster;
+    let process = |node: HostId| {
+        let (scenario, disk) = (request.scenario.clone(), format!("{DATA_ROOT}/{node}/data").into());
+        let config = NodeConfig { scenario, seed: request.seed, system, node, disk, started_ns };
+        ProcessSpec {
+            command: vec![SELF_EXE.to_owned(), builtin_node::SUBCOMMAND.to_owned()],
+            after_ms: 0,
+            files: BTreeMap::new(),
+            input: Some(serde_json::to_string(&config).expect("the configuration serializes to JSON")),
+        }
+    };
+    let processes = plan.world.topology.node_ids().map(|node| vec![process(node)]);
+    (into_shared(RemoteCluster(cluster)), None, processes.collect())
+}
+
+/// Wraps a cluster for the clients. Avoids `Arc::new` because the cluster is neither `Send` nor `Sync`.
+fn into_shared(cluster: impl Cluster + 'static) -> Arc<dyn Cluster> {
+    Arc::from(Box::new(cluster) as Box<dyn Cluster>)
+}
+
+/// Returns a listener that records the events written by a node process, on a separate thread.
+fn event_listener(fabric: Arc<Fabric>) -> EventListener {
+    Arc::new(move |mut output| {
+        let fabric = fabric.clone();
+        std::thread::spawn(move || {
+            builtin_node::read_events(&mut output, |event| fabric.recorder().append_remote(event))
+        });
+    })
+}
+
+fn build_fabric(
+    plan: &RunPlan,
+    clock: Arc<RunClock>,
+    networks: Arc<NetworkNamespaces>,
+) -> Result<Arc<Fabric>, RealRunError> {
+    let world = &plan.world;
+    let names = world.topology.names.clone();
+    let recorder = Recorder::new(names.clone(), world.topology.nodes).with_clock(clock);
+    let active = world.initial_fault_state().map_err(|error| RealRunError::Harness(error.to_string()))?;
+    let (latency_ns, message_faults) = (world.latency_ns.clone(), world.message_faults.clone());
+    let config = FabricConfig { seed: world.seed, latency_ns, active, message_faults };
+    let open = move |host| networks.within(host, TcpSocket::new_v4)?;
+    let external_io = ExternalIo { transport: Arc::new(TcpRpc::new(Box::new(open))), disk: None };
+    Ok(Arc::new(Fabric::new(recorder, names, config).with_external_io(external_io)))
+}
+
+fn collect_output(fabric: &Fabric, router: &Router, clients: &ClientWorkload) -> SupervisorOutput {
+    let ended_ns = fabric.recorder().now_ns();
+    let history = clients.finish(fabric.recorder());
+    let delivery_lag = router.stop();
+    let Trace { events, .. } = fabric.recorder().take_trace();
+    let message_faults: Vec<MessageFault> = fabric.take_message_faults();
+    SupervisorOutput {
+        events,
+        history,
+        message_faults: serde_json::to_string(&message_faults).expect("message faults serialize to JSON"),
+        ineffective: fabric.ineffective_faults(),
+        disk_failures: fabric.take_disk_failures(),
+        panics: Vec::new(),
+        ended_ns,
+        bytes_between_nodes: fabric.bytes_between_nodes(),
+        delivery_lag,
+        disks: None,
+    }
+}

@@ -1,0 +1,471 @@
+//! System files, which specify how to start the nodes of a third-party store and how to connect to them.
+
+use schism::fault::active_faults::Topology;
+use schism::host::address::host_address;
+use schism::scenario::{Expectation, Scenario};
+use schism::trace::HostId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+/// The version of the file format.
+const VERSION: u32 = 1;
+
+/// The contents of a system file: the processes of a node and the client protocol.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SystemSpec {
+    /// The version of the file format, which must be 1.
+    pub version: u32,
+    /// The name used in outcomes.
+    pub name: String,
+    /// A one-line description.
+    pub title: String,
+    /// Installation instructions, shown if a program is missing.
+    pub install: String,
+    /// The client protocol.
+    pub protocol: ClientProtocol,
+    /// The command that prints the version. Defaults to the first program with `--version`.
+    #[serde(default)]
+    pub version_command: Vec<String>,
+    /// Whether the system is a single server, which requires a scenario with one node.
+    #[serde(default)]
+    pub single_node: bool,
+    /// The system's own maximum election timeout, from which client timeouts are scaled. Defaults to the scenario's.
+    #[serde(default)]
+    pub election_ms: Option<u64>,
+    /// The node that starts as the leader, for systems that are configured with one.
+    #[serde(default)]
+    pub initial_leader: InitialLeader,
+    /// Additional placeholders by name. Each template is expanded once per node, and the results are joined with
+    /// commas.
+    #[serde(default)]
+    pub lists: BTreeMap<String, String>,
+    /// The processes of a node, in start order.
+    pub process: Vec<ProcessTemplate>,
+    /// The expected results by scenario name.
+    #[serde(default)]
+    pub expect: BTreeMap<String, Expectation>,
+}
+
+/// The client protocol of a store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum ClientProtocol {
+    /// The etcd v3 API, through its JSON gateway.
+    Etcd {
+        /// The client port.
+        port: u16,
+        /// Whether reads are `serializable`, that is, served from the node's local state without a quorum.
+        #[serde(default)]
+        local_reads: bool,
+        /// The lock session timeout, as in [`AdapterConfig`]. It must be a whole number of seconds.
+        #[serde(default)]
+        lock_session_ms: Option<u64>,
+    },
+    /// The Redis protocol.
+    Redis {
+        /// The server's port.
+        port: u16,
+        /// The port of the Sentinel on each node, which clients query for the leader. If absent, clients use the node
+        /// directly.
+        #[serde(default)]
+        sentinel: Option<u16>,
+    },
+    /// Any protocol, through an external client program.
+    Adapter(AdapterConfig),
+}
+
+/// A client program that reads operations and writes their outcomes as JSON lines.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AdapterConfig {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The command that installs the adapter's dependencies, shown if the adapter does not start.
+    pub install: String,
+    /// The working directory, relative to the system file. Defaults to the directory of that file.
+    pub directory: Option<PathBuf>,
+    /// The data type, which determines the operations.
+    #[serde(default)]
+    pub model: DataModel,
+    /// If set, clients acquire and release one lock, in sessions that expire after this many milliseconds of
+    /// inactivity.
+    pub lock_session_ms: Option<u64>,
+    /// Settings that are passed to the adapter unchanged.
+    #[serde(default)]
+    pub settings: serde_json::Map<String, serde_json::Value>,
+}
+
+/// The data type that a store implements.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum DataModel {
+    /// Keys with get, put, delete and compare-and-set.
+    #[default]
+    Kv,
+    /// One FIFO queue.
+    Queue,
+}
+
+impl ClientProtocol {
+    /// Returns the session timeout if clients contend for a lock.
+    pub(crate) fn lock_session(&self) -> Option<Duration> {
+        match self {
+            ClientProtocol::Etcd { lock_session_ms, .. }
+            | ClientProtocol::Adapter(AdapterConfig { lock_session_ms, .. }) => {
+                lock_session_ms.map(Duration::from_millis)
+            }
+            ClientProtocol::Redis { .. } => None,
+        }
+    }
+}
+
+/// The rule that selects the initial leader.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum InitialLeader {
+    /// The first node of the largest site. Ties go to the first site.
+    #[default]
+    LargestSite,
+    /// The first node of the smallest site. Ties go to the last site.
+    SmallestSite,
+}
+
+/// A process of a node, with unexpanded placeholders.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ProcessTemplate {
+    /// The program and its arguments, with placeholders in braces.
+    pub command: Vec<String>,
+    /// Additional arguments for nodes other than the initial leader.
+    #[serde(default)]
+    pub follower_args: Vec<String>,
+    /// The delay between the start of the node and the start of this process, in milliseconds.
+    #[serde(default)]
+    pub after_ms: u64,
+    /// Templates of files to create in the data directory before the first start, by file name.
+    #[serde(default)]
+    pub files: BTreeMap<String, String>,
+}
+
+/// An error in loading a system file.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{file}: {problem}")]
+pub(crate) struct SystemSpecError {
+    /// The name of the file.
+    pub file: String,
+    /// A description of the problem.
+    pub problem: String,
+}
+
+/// The system files embedded in the binary, as (name, TOML text) pairs.
+const EMBEDDED: &[(&str, &str)] = embed!("systems", ".toml":
+    "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
+    "mongodb", "mongodb-defaults", "mongodb-defaults-w1", "mongodb-linearizable", "mongodb-w1",
+    "nats", "nats-alone", "nats-always", "postgres", "postgres-async", "rabbitmq",
+    "redis", "redis-always", "redis-everysec", "redis-sentinel", "redis-sentinel-min-replicas",
+    "zookeeper", "zookeeper-lock");
+
+/// Loads the embedded system with this name, or else the file at this path.
+///
+/// # Errors
+/// Returns an error if neither exists, or if the file is unreadable or invalid.
+pub(crate) fn load(name_or_path: &str) -> Result<SystemSpec, SystemSpecError> {
+    if let Some((name, text)) = EMBEDDED.iter().find(|(name, _)| *name == name_or_path) {
+        return SystemSpec::parse(&format!("{name}.toml"), text);
+    }
+    let invalid = |problem: String| SystemSpecError { file: name_or_path.to_owned(), problem };
+    if !Path::new(name_or_path).exists() {
+        let names: Vec<&str> = EMBEDDED.iter().map(|(name, _)| *name).collect();
+        return Err(invalid(format!("no such system or file; available systems: {}", names.join(", "))));
+    }
+    let text = schism::scenario::limits::read_limited(Path::new(name_or_path))
+        .map_err(|error| invalid(format!("cannot read the file: {error}")))?;
+    let mut spec = SystemSpec::parse(name_or_path, &text)?;
+    if let ClientProtocol::Adapter(config) = &mut spec.protocol {
+        let file = std::path::absolute(name_or_path).map_err(|error| invalid(error.to_string()))?;
+        config.directory = Some(file.with_file_name(".").join(config.directory.take().unwrap_or_default()));
+    }
+    Ok(spec)
+}
+
+impl SystemSpec {
+    /// Parses and validates a system file. `file` is the name used in errors.
+    ///
+    /// # Errors
+    /// Returns an error if the TOML is invalid, the version is unsupported, or a command, file name or placeholder is
+    /// invalid.
+    pub(crate) fn parse(file: &str, text: &str) -> Result<SystemSpec, SystemSpecError> {
+        let invalid = |problem: String| SystemSpecError { file: file.to_owned(), problem };
+        let spec: SystemSpec =
+            toml::from_str(text).map_err(|error| invalid(error.to_string().trim_end().to_owned()))?;
+        if spec.version != VERSION {
+            return Err(invalid(format!("unsupported version {}; this build reads version {VERSION}", spec.version)));
+        }
+        if spec.process.is_empty() || spec.process.iter().any(|program| program.command.is_empty()) {
+            return Err(invalid("expected at least one [[process]], each with a `command`".to_owned()));
+        }
+        if let ClientProtocol::Adapter(config) = &spec.protocol {
+            if config.command.is_empty() {
+                return Err(invalid("the adapter needs a `command`".to_owned()));
+            }
+            if config.model == DataModel::Queue && config.lock_session_ms.is_some() {
+                return Err(invalid("a queue cannot have a lock; remove `model` or `lock_session_ms`".to_owned()));
+            }
+        }
+        let is_plain = |name: &String| !name.is_empty() && !name.contains(['/', '\0']) && name != "." && name != "..";
+        if let Some(name) = spec.process.iter().flat_map(|program| program.files.keys()).find(|name| !is_plain(name)) {
+            return Err(invalid(format!(
+                "invalid file name `{name}`; expected a plain name within the data directory"
+            )));
+        }
+        spec.check_placeholders().map_err(invalid)?;
+        Ok(spec)
+    }
+
+    fn check_placeholders(&self) -> Result<(), String> {
+        let mut known: Vec<&str> = ClusterLayout::PLACEHOLDERS.to_vec();
+        for text in self.lists.values() {
+            expand(text, &|name| known.contains(&name).then(String::new))
+                .map_err(|name| unknown_placeholder(&name, &known))?;
+        }
+        known.extend(self.lists.keys().map(String::as_str));
+        for program in &self.process {
+            for text in program.command.iter().chain(&program.follower_args).chain(program.files.values()) {
+                expand(text, &|name| known.contains(&name).then(String::new))
+                    .map_err(|name| unknown_placeholder(&name, &known))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the version command and returns its first line, up to the first word that contains a digit.
+    pub(crate) fn query_version(&self) -> String {
+        let default = [self.process[0].command[0].clone(), "--version".to_owned()];
+        let command = if self.version_command.is_empty() { &default[..] } else { &self.version_command };
+        let stdout =
+            Command::new(&command[0]).args(&command[1..]).output().map(|output| output.stdout).unwrap_or_default();
+        let stdout = String::from_utf8_lossy(&stdout);
+        let words: Vec<&str> = stdout.lines().next().unwrap_or("unknown").split(' ').collect();
+        let last = words.iter().position(|word| word.contains(|meta: char| meta.is_ascii_digit()));
+        words[..last.map_or(words.len(), |last| last + 1)].join(" ")
+    }
+
+    /// Returns a copy of `scenario` with this system's election timeout and expected results.
+    pub(crate) fn with_expectations(&self, scenario: &Scenario) -> Scenario {
+        let mut scenario = scenario.clone();
+        let timing = &mut scenario.timing;
+        timing.election_max_ms = self.election_ms.unwrap_or(timing.election_max_ms).max(timing.election_min_ms);
+        if let Some(expectation) = self.expect.get(&scenario.name) {
+            scenario.expect.insert(self.name.clone(), expectation.clone());
+        }
+        scenario
+    }
+}
+
+fn unknown_placeholder(name: &str, known: &[&str]) -> String {
+    format!("unknown placeholder {{{name}}}; expected one of: {}", known.join(", "))
+}
+
+/// Replaces each `{name}` in `text` with its value. `{{` is a literal brace.
+///
+/// # Errors
+/// Returns the first name that has no value.
+fn expand(text: &str, value: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+    let (mut expanded, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once('{') {
+        if let Some(after) = after.strip_prefix('{') {
+            expanded.extend([before, "{"]);
+            rest = after;
+            continue;
+        }
+        let Some((name, after)) = after.split_once('}') else { break };
+        expanded.push_str(before);
+        expanded.push_str(&value(name).ok_or_else(|| name.to_owned())?);
+        rest = after;
+    }
+    expanded.push_str(rest);
+    Ok(expanded)
+}
+
+/// The placement and timing of the nodes, from which placeholders are expanded.
+#[derive(Debug, Clone)]
+pub(crate) struct ClusterLayout {
+    nodes: Vec<HostId>,
+    /// The node that starts as the leader.
+    pub initial_leader: HostId,
+    heartbeat_ms: u64,
+    election_ms: u64,
+    takeover_ms: u64,
+    data_root: String,
+}
+
+/// A process of a node with all placeholders expanded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ProcessSpec {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The delay between the start of the node and the start of this process, in milliseconds.
+    pub after_ms: u64,
+    /// The files to create in the data directory before the first start, by name.
+    pub files: BTreeMap<String, String>,
+    /// The standard input of a built-in node. If set, the process writes events to standard output.
+    pub input: Option<String>,
+}
+
+impl ClusterLayout {
+    /// The names of the placeholders that every file may use.
+    const PLACEHOLDERS: [&str; 9] =
+        ["node", "number", "address", "data", "first", "quorum", "heartbeat_ms", "election_ms", "takeover_ms"];
+
+    /// Creates the layout of a scenario, with the nodes' data directories below `data_root`.
+    pub(crate) fn new(
+        scenario: &Scenario,
+        topology: &Topology,
+        initial_leader: InitialLeader,
+        data_root: &str,
+    ) -> ClusterLayout {
+        let sites = topology.sites.iter().filter(|site| !site.nodes.is_empty());
+        let site = match initial_leader {
+            InitialLeader::LargestSite => sites.rev().max_by_key(|site| site.nodes.len()),
+            InitialLeader::SmallestSite => sites.rev().min_by_key(|site| site.nodes.len()),
+        };
+        ClusterLayout {
+            nodes: topology.node_ids().collect(),
+            initial_leader: site.map_or(HostId(1), |site| site.nodes[0]),
+            heartbeat_ms: scenario.timing.heartbeat_ms,
+            election_ms: scenario.timing.election_max_ms,
+            takeover_ms: scenario.takeover_ms(),
+            data_root: data_root.to_owned(),
+        }
+    }
+
+    /// Returns the data directory of `node`.
+    pub(crate) fn data_dir(&self, node: HostId) -> String {
+        format!("{}/{node}", self.data_root)
+    }
+
+    fn placeholder_value(&self, node: HostId, name: &str) -> Option<String> {
+        Some(match name {
+            "node" => node.to_string(),
+            "number" => node.0.to_string(),
+            "address" => host_address(node).to_string(),
+            "data" => self.data_dir(node),
+            "first" => host_address(self.initial_leader).to_string(),
+            "quorum" => (self.nodes.len() / 2 + 1).to_string(),
+            "heartbeat_ms" => self.heartbeat_ms.to_string(),
+            "election_ms" => self.election_ms.to_string(),
+            "takeover_ms" => self.takeover_ms.to_string(),
+            _ => return None,
+        })
+    }
+
+    /// Returns the processes of `node` with all placeholders expanded.
+    ///
+    /// # Panics
+    /// Panics if the system file uses an unknown placeholder, which parsing rules out.
+    pub(crate) fn processes(&self, spec: &SystemSpec, node: HostId) -> Vec<ProcessSpec> {
+        let list = |text: &String| {
+            let expand_for = |node: &HostId| {
+                expand(text, &|name| self.placeholder_value(*node, name)).expect("placeholders were validated")
+            };
+            self.nodes.iter().map(expand_for).collect::<Vec<_>>().join(",")
+        };
+        let lists: BTreeMap<&str, String> = spec.lists.iter().map(|(name, text)| (name.as_str(), list(text))).collect();
+        let expand_text = |text: &String| {
+            let value = |name: &str| self.placeholder_value(node, name).or_else(|| lists.get(name).cloned());
+            expand(text, &value).expect("placeholders were validated")
+        };
+        let to_process = |program: &ProcessTemplate| {
+            let follower_args = program.follower_args.iter().filter(|_| node != self.initial_leader);
+            ProcessSpec {
+                command: program.command.iter().chain(follower_args).map(expand_text).collect(),
+                after_ms: program.after_ms,
+                files: program.files.iter().map(|(name, text)| (name.clone(), expand_text(text))).collect(),
+                input: None,
+            }
+        };
+        spec.process.iter().map(to_process).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::scenario;
+
+    const FILE: &str = r#"
+version = 1
+name = "mine"
+title = "a store of mine"
+install = "make install"
+initial_leader = "smallest_site"
+protocol = { kind = "redis", port = 6379 }
+lists = { all = "{node}={address}" }
+
+[[process]]
+command = ["store", "--me", "{node}", "--of", "{all}", "--dir", "{data_root}"]
+follower_args = ["--follow", "{initial_leader}"]
+files = { "store.conf" = "quorum {{ {quorum} }" }
+"#;
+
+    #[test]
+    fn every_embedded_system_is_valid_and_loads_by_name() {
+        let scenarios: Vec<String> = scenario::built_in_scenarios().into_iter().map(|scenario| scenario.name).collect();
+        for (name, _) in EMBEDDED {
+            let spec = load(name).expect("the system file is valid");
+            assert_eq!(spec.name, *name);
+            let unknown: Vec<_> = spec.expect.keys().filter(|name| !scenarios.contains(name)).collect();
+            assert!(unknown.is_empty(), "{name} has expectations for unknown scenarios {unknown:?}");
+        }
+    }
+
+    #[test]
+    fn placeholders_are_expanded_for_each_node() {
+        let spec = SystemSpec::parse("mine.toml", FILE).expect("the system file is valid");
+        let scenario = scenario::find_built_in("split-brain").expect("the scenario is embedded");
+        let layout = ClusterLayout::new(&scenario, &scenario.topology(), spec.initial_leader, "/data");
+        let all = "n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3,n4=10.0.0.4,n5=10.0.0.5";
+        let command = |node| layout.processes(&spec, HostId(node))[0].command.join(" ");
+        assert_eq!(command(1), format!("store --me n1 --of {all} --dir /data/n1"));
+        assert_eq!(command(4), format!("store --me n4 --of {all} --dir /data/n4 --follow 10.0.0.1"));
+        assert_eq!(
+            ClusterLayout::new(&scenario, &scenario.topology(), InitialLeader::LargestSite, "/data").initial_leader,
+            HostId(3)
+        );
+        assert_eq!(layout.processes(&spec, HostId(1))[0].files["store.conf"], "quorum { 3 }");
+    }
+
+    #[test]
+    fn system_election_timeout_overrides_the_scenario() {
+        let scenario = scenario::find_built_in("split-brain").expect("the scenario is embedded");
+        let adapted = |text: &str| {
+            SystemSpec::parse("mine.toml", text).expect("the system file is valid").with_expectations(&scenario)
+        };
+        assert_eq!(adapted(FILE), scenario);
+        assert_eq!(
+            adapted(&FILE.replace("initial_leader", "election_ms = 9000\ninitial_leader")).timing.election_max_ms,
+            9000
+        );
+    }
+
+    #[test]
+    fn errors_name_the_file_and_the_problem() {
+        let error =
+            |from: &str, to: &str| SystemSpec::parse("mine.toml", &FILE.replace(from, to)).unwrap_err().to_string();
+        assert!(
+            error("{node}\", \"--of", "{nod}\", \"--of")
+                .starts_with("mine.toml: unknown placeholder {nod}; expected one of: node, ")
+        );
+        assert!(error("version = 1", "version = 2").contains("unsupported version 2; this build reads version 1"));
+        assert!(error("store.conf", "../store.conf").contains("invalid file name"));
+        let typo = error("title =", "titel =");
+        assert!(typo.contains("line 4") && typo.contains("titel"), "{typo}");
+        assert!(error("\"redis\"", "\"memcached\"").contains("line 7"), "the error includes the line number");
+        let missing = load("no-such-system").unwrap_err().to_string();
+        assert!(missing.contains("systems: etcd, "), "{missing}");
+    }
+}

@@ -1,0 +1,51 @@
+//! Generation of the fault schedule and client script before a run starts.
+
+use super::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, script};
+use schism_sim::fault::message_chaos::MessageFault;
+use schism_sim::fault::model::Schedule;
+use schism_trace::digest;
+
+/// The generated faults and operations of a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MaterializedRun {
+    /// The faults, ordered by start time.
+    pub schedule: Schedule,
+    /// The client operations, ordered by scheduled time.
+    pub script: Vec<ScriptedOp>,
+    /// The message faults, or `None` if they are derived by hashing.
+    pub message_faults: Option<Vec<MessageFault>>,
+}
+
+/// Generates the faults and operations of `scenario` for `seed`. An explicit run in the scenario overrides all
+/// generators.
+pub fn materialize(scenario: &Scenario, seed: u64) -> MaterializedRun {
+    if let Some(explicit) = &scenario.explicit {
+        let schedule = Schedule { faults: explicit.schedule.clone() };
+        return MaterializedRun {
+            schedule,
+            script: explicit.script.clone(),
+            message_faults: explicit.message_faults.clone(),
+        };
+    }
+    let mut faults = scenario.faults.clone();
+    faults.extend(scenario.nemesis.iter().flat_map(|nemesis| nemesis.generate(&scenario.topology(), seed)));
+    // The sort is stable, so faults with the same start time keep their original order.
+    faults.sort_by_key(|fault| fault.at_ms);
+    let script = script::generate(&scenario.workload, &scenario.client_sites(), scenario.timing.duration_ms, seed);
+    MaterializedRun { schedule: Schedule { faults }, script, message_faults: None }
+}
+
+impl Scenario {
+    /// Returns the scenario in explicit form without running it.
+    ///
+    /// The generators are expanded, message faults are still derived by hashing, and the verdict is "inconclusive".
+    pub fn to_explicit(&self, system: &str, seed: u64) -> Scenario {
+        let sampled = self.sample_for_seed(seed);
+        let MaterializedRun { schedule, script, message_faults } = materialize(&sampled, seed);
+        let verdict =
+            RecordedVerdict { verdict: "inconclusive".into(), checks: Vec::new(), digest: digest::compute("") };
+        let (system, schedule) = (system.to_owned(), schedule.faults);
+        let explicit = Some(ExplicitRun { seed, system, schedule, script, message_faults, verdict });
+        Scenario { explicit, sim: Some(self.simulator()), ..sampled }
+    }
+}

@@ -1,0 +1,294 @@
+//! The state of every link and process, computed from the set of active faults.
+//!
+//! The state is recomputed whenever a fault starts or ends. Ending a fault therefore never clears an overlapping one,
+//! and the order in which faults end is irrelevant. On a link, a partition takes precedence over a hold, and a hold
+//! over a delay. Extra delays combine as their maximum, and independent probabilities p and q as 1 - (1 - p)(1 - q).
+
+pub use super::state::{ClockState, DiskState, LinkState, LinkStatus, ProcessState};
+use super::state::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
+pub use super::timeline::{FaultTimeline, FaultTransition, TransitionKind};
+pub use super::topology::{ResolvedTarget, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTarget};
+pub use super::validate::{ScheduleError, validate};
+
+use super::effect::{FaultEffect, LinkSet, TargetResolver};
+use super::executed_schedule;
+use super::model::{Fault, FaultKind, MessageChaos, Schedule};
+use schism_disk::faults::PowerLossPoint;
+use schism_trace::{HostId, HostSet, MessageKind};
+
+#[derive(Debug, Clone, PartialEq)]
+struct ActiveEffect {
+    effect: FaultEffect,
+    /// Whether this is a flapping fault whose links are currently up.
+    dormant: bool,
+}
+
+/// The active faults and their combined state.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ActiveFaults {
+    topology: Topology,
+    schedule: Schedule,
+    baseline: MessageChaos,
+    effects: Vec<Option<ActiveEffect>>,
+    /// The order in which faults are combined, if it differs from schedule order. Once a trigger has fired, faults are
+    /// combined by start time to match the recorded schedule.
+    order: Option<Vec<usize>>,
+    links: Vec<LinkState>,
+    /// Message chaos by (link, kind). Empty while no message fault is active, in which case the baseline applies
+    /// everywhere.
+    chaos: Vec<MessageChaos>,
+    processes: Vec<ProcessState>,
+    disks: Vec<DiskState>,
+    clocks: Vec<ClockState>,
+    voters: Option<HostSet>,
+}
+
+impl ActiveFaults {
+    /// Creates the state for a run of `duration_ms` with no active faults. `baseline` applies to messages throughout
+    /// the run.
+    ///
+    /// # Errors
+    /// Returns an error if the schedule is invalid for this topology. See [`validate`].
+    pub fn new(
+        topology: &Topology,
+        schedule: &Schedule,
+        baseline: MessageChaos,
+        duration_ms: u64,
+    ) -> Result<ActiveFaults, ScheduleError> {
+        validate(&schedule.faults, topology, duration_ms)?;
+        let hosts = topology.host_count();
+        Ok(ActiveFaults {
+            topology: topology.clone(),
+            schedule: schedule.clone(),
+            baseline,
+            effects: vec![None; schedule.faults.len()],
+            order: None,
+            links: vec![LinkState::default(); hosts * hosts],
+            chaos: Vec::new(),
+            processes: vec![ProcessState::Running; hosts],
+            disks: vec![DiskState::default(); hosts],
+            clocks: vec![ClockState::default(); hosts],
+            voters: None,
+        })
+    }
+
+    /// Returns the role that must be resolved when `fault` starts, if any.
+    pub fn role(&self, fault: u32) -> Option<TargetRole> {
+        self.schedule.faults[fault as usize].kind.role()
+    }
+
+    /// Adds an unscheduled fault and returns its index. Call [`ActiveFaults::start`] to start it.
+    ///
+    /// # Errors
+    /// Returns an error if the fault is invalid for this topology. See [`validate`].
+    pub fn add(&mut self, fault: Fault) -> Result<u32, ScheduleError> {
+        validate(std::slice::from_ref(&fault), &self.topology, u64::MAX)?;
+        self.schedule.faults.push(fault);
+        self.effects.push(None);
+        Ok(self.effects.len() as u32 - 1)
+    }
+
+    /// Ends an open-ended fault at `now_ms` and records its duration.
+    pub(crate) fn end_at(&mut self, fault: u32, now_ms: u64) {
+        let ended = &mut self.schedule.faults[fault as usize];
+        // A fault's duration must be positive.
+        ended.for_ms = Some((now_ms - ended.at_ms).max(1));
+        self.end(fault);
+    }
+
+    /// Replaces a fault whose trigger has fired with the result of [`executed_schedule::to_timed_fault`]. Call
+    /// [`ActiveFaults::start`] to start it.
+    pub fn replace_triggered(&mut self, fault: u32, timed: Fault) {
+        self.schedule.faults[fault as usize] = timed;
+        self.order = Some(executed_schedule::start_order(&self.schedule));
+    }
+
+    /// Returns the schedule, with actual start times for the triggers that have fired.
+    pub fn schedule(&self) -> &Schedule {
+        &self.schedule
+    }
+
+    /// Starts a fault. `role_holder` is the host that holds the fault's role. If no host holds it, the fault has no
+    /// effect.
+    pub fn start(&mut self, fault: u32, role_holder: Option<HostId>) {
+        let kind = &self.schedule.faults[fault as usize].kind;
+        let effect = kind.effect(&TargetResolver { topology: &self.topology, role_holder });
+        self.effects[fault as usize] = Some(ActiveEffect { effect, dormant: false });
+        self.recompute();
+    }
+
+    /// Ends a fault. Does nothing if the fault is not active.
+    pub fn end(&mut self, fault: u32) {
+        self.effects[fault as usize] = None;
+        self.recompute();
+    }
+
+    /// Takes the links of an active flapping fault down or up.
+    pub fn flap(&mut self, fault: u32, is_down: bool) {
+        if let Some(active) = &mut self.effects[fault as usize] {
+            active.dormant = !is_down;
+            self.recompute();
+        }
+    }
+
+    /// Applies a timeline transition. `role_holder` is used only when a fault starts.
+    pub fn apply(&mut self, transition: &FaultTransition, resolved: Option<HostId>) {
+        match transition.kind {
+            TransitionKind::Start => self.start(transition.fault, resolved),
+            TransitionKind::End => self.end(transition.fault),
+            TransitionKind::FlapUp => self.flap(transition.fault, false),
+            TransitionKind::FlapDown => self.flap(transition.fault, true),
+        }
+    }
+
+    /// Returns the topology of the run.
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    /// Returns the indices of the active faults in ascending order.
+    pub fn faults(&self) -> impl Iterator<Item = u32> + '_ {
+        (0u32..).zip(&self.effects).filter(|(_, active)| active.is_some()).map(|(fault, _)| fault)
+    }
+
+    /// Returns the state of the directed link from `from` to `to`.
+    pub fn link(&self, from: HostId, to: HostId) -> LinkState {
+        self.links[self.link_index(from, to)]
+    }
+
+    /// Returns the baseline message chaos combined with the active message faults for this link and kind.
+    pub fn chaos(&self, from: HostId, to: HostId, kind: MessageKind) -> MessageChaos {
+        match self.chaos.get(self.link_index(from, to) * MessageKind::ALL.len() + kind as usize) {
+            Some(chaos) => *chaos,
+            None => self.baseline,
+        }
+    }
+
+    /// Returns the message chaos that applies when no message fault is active.
+    pub fn baseline(&self) -> MessageChaos {
+        self.baseline
+    }
+
+    /// Returns the state of the process on `host`.
+    pub fn process(&self, host: HostId) -> ProcessState {
+        self.processes[host.index()]
+    }
+
+    /// Returns the state of the disk on `host`.
+    pub fn disk(&self, host: HostId) -> DiskState {
+        self.disks[host.index()]
+    }
+
+    /// Returns the faults that fail a single disk operation on `host`, as (fault index, operation number since the
+    /// fault started).
+    pub fn disk_errors(&self, host: HostId) -> impl Iterator<Item = (u32, u64)> + '_ {
+        (0u32..).zip(&self.effects).filter_map(move |(fault, active)| match active.as_ref()?.effect {
+            FaultEffect::DiskError(set, n) if set.contains(host) => Some((fault, n)),
+            _ => None,
+        })
+    }
+
+    /// Returns the clock skew of `host`. The combined drift is clamped to the range of a single fault, so a clock never
+    /// runs backwards.
+    pub fn clock(&self, host: HostId) -> ClockState {
+        let sum = self.clocks[host.index()];
+        ClockState { drift_ppm: sum.drift_ppm.clamp(MIN_DRIFT_PPM, MAX_DRIFT_PPM), ..sum }
+    }
+
+    /// Returns the requested voters. The last active membership fault in the schedule wins. If there is none, all nodes
+    /// vote.
+    pub fn voters(&self) -> HostSet {
+        self.voters.unwrap_or(self.topology.all_nodes())
+    }
+
+    /// Applies a power loss that was waiting for its disk operation. Does nothing if the fault is not active.
+    pub fn apply_deferred_power_loss(&mut self, fault: u32) {
+        if let Some(ActiveEffect { effect: FaultEffect::PowerLoss { at_operation, .. }, .. }) =
+            &mut self.effects[fault as usize]
+        {
+            *at_operation = None;
+            self.recompute();
+        }
+    }
+
+    fn link_index(&self, from: HostId, to: HostId) -> usize {
+        from.index() * self.topology.host_count() + to.index()
+    }
+
+    /// Recomputes the state. The order of faults matters because integer probabilities are rounded.
+    fn recompute(&mut self) {
+        self.links.fill(LinkState::default());
+        self.processes.fill(ProcessState::Running);
+        self.disks.fill(DiskState::default());
+        self.clocks.fill(ClockState::default());
+        self.chaos.clear();
+        self.voters = None;
+        let hosts = self.topology.host_count();
+        let order = self.order.clone().unwrap_or_else(|| (0..self.effects.len()).collect());
+        let active = order.iter().filter_map(|at| Some((*at as u32, self.effects[*at].as_ref()?)));
+        for (fault, active) in active.filter(|(_, active)| !active.dormant) {
+            match &active.effect {
+                FaultEffect::Partition(links) => {
+                    for_each_link_index(links, hosts, |at| self.links[at].partitioned = true)
+                }
+                FaultEffect::Hold(links) => for_each_link_index(links, hosts, |at| self.links[at].hold = true),
+                FaultEffect::Delay(links, ns) => for_each_link_index(links, hosts, |at| {
+                    self.links[at].extra_ns = self.links[at].extra_ns.max(*ns);
+                }),
+                FaultEffect::Messages { links, kinds, chaos } => {
+                    let width = MessageKind::ALL.len();
+                    self.chaos.resize(hosts * hosts * width, self.baseline);
+                    for_each_link_index(links, hosts, |at| {
+                        for kind in kinds {
+                            let cell = &mut self.chaos[at * width + *kind as usize];
+                            *cell = cell.combine(chaos);
+                        }
+                    });
+                }
+                FaultEffect::Process(set, state) => {
+                    for host in set.iter() {
+                        self.processes[host.index()] = self.processes[host.index()].max(*state);
+                    }
+                }
+                FaultEffect::Disk(set, state) => {
+                    for host in set.iter() {
+                        self.disks[host.index()] = self.disks[host.index()].combine(state);
+                    }
+                }
+                FaultEffect::DiskError(set, _) => {
+                    set.iter().for_each(|host| self.disks[host.index()].has_single_errors = true);
+                }
+                FaultEffect::PowerLoss { set, torn, at_operation, from_seek } => {
+                    for host in set.iter() {
+                        let power_at =
+                            at_operation.map(|nth| PowerLossPoint { fault_id: fault, nth, from_seek: *from_seek });
+                        let state = DiskState { torn: *torn, power_at, ..DiskState::default() };
+                        self.disks[host.index()] = self.disks[host.index()].combine(&state);
+                        if at_operation.is_none() {
+                            self.processes[host.index()] = ProcessState::PoweredOff;
+                        }
+                    }
+                }
+                FaultEffect::Clock(set, state) => {
+                    for host in set.iter() {
+                        self.clocks[host.index()] = self.clocks[host.index()].combine(state);
+                    }
+                }
+                FaultEffect::Voters(set) => self.voters = Some(*set),
+            }
+        }
+    }
+}
+
+fn for_each_link_index(links: &LinkSet, hosts: usize, mut action: impl FnMut(usize)) {
+    links.iter().for_each(|(from, to)| action(from.index() * hosts + to.index()));
+}
+
+/// Returns the directed links that a fault affects when `role_holder` holds its role. The result is empty for faults on
+/// nodes.
+pub fn affected_links(kind: &FaultKind, topology: &Topology, role_holder: Option<HostId>) -> Vec<(HostId, HostId)> {
+    kind.effect(&TargetResolver { topology, role_holder }).links()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,213 @@
+use super::*;
+use crate::fault::kinds::tests::{both_directions, partitioned_links, target, targets};
+use crate::fault::kinds::{
+    Crash, Flapping, Hold, Isolate, Latency, MajoritiesRing, Messages, OneWay, Partition, Pause,
+};
+use crate::fault::model::Fault;
+use crate::fault::ranges::NemesisRanges;
+use crate::fault::sampler::FaultSampler;
+use crate::fault::topology::Target;
+use crate::fault::topology::tests::two_sites;
+use proptest::prelude::*;
+
+fn active(kinds: Vec<FaultKind>) -> ActiveFaults {
+    let faults = kinds.into_iter().map(|kind| Fault { at_ms: 0, for_ms: None, kind, when: None }).collect();
+    ActiveFaults::new(&two_sites(), &Schedule { faults }, MessageChaos::default(), 1000).unwrap()
+}
+
+#[test]
+fn partition_overrides_hold_and_hold_overrides_delay() {
+    let ends = || (targets(&["n1"]), targets(&["n2"]));
+    let ((a, b), (c, d), (e, f)) = (ends(), ends(), ends());
+    let mut active = active(vec![
+        Latency { a, b, extra_ms: 7 }.into(),
+        Latency { a: c, b: d, extra_ms: 5 }.into(),
+        Hold { a: e, b: f }.into(),
+        Partition { groups: vec![targets(&["n1"]), targets(&["n2"])] }.into(),
+    ]);
+    (0..4).for_each(|fault| active.start(fault, None));
+    let status = |active: &ActiveFaults| active.link(HostId(2), HostId(1)).status();
+    assert_eq!(status(&active), LinkStatus::Partitioned);
+    active.end(3);
+    assert_eq!(status(&active), LinkStatus::Held);
+    active.end(2);
+    assert_eq!(status(&active), LinkStatus::Open { extra_ns: 7_000_000 });
+    active.end(0);
+    assert_eq!(status(&active), LinkStatus::Open { extra_ns: 5_000_000 });
+    active.end(1);
+    assert_eq!(status(&active), LinkStatus::Open { extra_ns: 0 });
+}
+
+#[test]
+fn process_stays_down_until_all_crash_faults_end() {
+    let crash = |name| Crash { target: target(name) }.into();
+    let mut active =
+        active(vec![crash("n4"), crash("west.nodes"), Pause { target: target("n4") }.into(), crash("@leader")]);
+    (0..3).for_each(|fault| active.start(fault, None));
+    active.start(3, Some(HostId(1)));
+    let states = |active: &ActiveFaults| [1, 4, 5].map(|host| active.process(HostId(host)));
+    use ProcessState::{Crashed, Paused, Running};
+    assert_eq!(states(&active), [Crashed, Crashed, Crashed]);
+    active.end(0);
+    assert_eq!(states(&active), [Crashed, Crashed, Crashed]);
+    active.end(1);
+    assert_eq!(states(&active), [Crashed, Paused, Running]);
+    active.end(3);
+    active.end(2);
+    assert_eq!(states(&active), [Running; 3]);
+}
+
+#[test]
+fn transitions_start_and_end_faults() {
+    let groups = || vec![targets(&["n1"]), targets(&["n2"])];
+    let flapping = Flapping { groups: groups(), down_ms: 10, up_ms: 10 }.into();
+    let mut active = active(vec![Crash { target: target("@leader") }.into(), flapping]);
+    let mut apply = |kind, fault, resolved| {
+        active.apply(&FaultTransition { t_ns: 0, kind, fault }, resolved);
+        (active.process(HostId(3)), partitioned_links(&active))
+    };
+    assert_eq!(apply(TransitionKind::Start, 0, Some(HostId(3))), (ProcessState::Crashed, vec![]));
+    assert_eq!(apply(TransitionKind::Start, 1, None), (ProcessState::Crashed, both_directions(&[(1, 2)])));
+    assert_eq!(apply(TransitionKind::FlapUp, 1, None), (ProcessState::Crashed, vec![]));
+    assert_eq!(apply(TransitionKind::FlapDown, 1, None), (ProcessState::Crashed, both_directions(&[(1, 2)])));
+    assert_eq!(apply(TransitionKind::End, 0, None), (ProcessState::Running, both_directions(&[(1, 2)])));
+}
+
+#[test]
+fn triggered_fault_is_replaced_when_it_fires() {
+    let mut active = active(vec![Crash { target: target("n1") }.into()]);
+    let timed = Fault { at_ms: 700, for_ms: Some(50), kind: Crash { target: target("n2") }.into(), when: None };
+    active.replace_triggered(0, timed.clone());
+    assert_eq!(active.schedule().faults, [timed]);
+    active.start(0, None);
+    assert_eq!([1, 2].map(|host| active.process(HostId(host))), [ProcessState::Running, ProcessState::Crashed]);
+}
+
+#[test]
+fn partition_affects_its_links_and_crash_affects_none() {
+    let links = |kind: FaultKind| -> Vec<(u16, u16)> {
+        affected_links(&kind, &two_sites(), None).into_iter().map(|(from, to)| (from.0, to.0)).collect()
+    };
+    let partition = Partition { groups: vec![targets(&["n1"]), targets(&["n2"])] };
+    assert_eq!(links(partition.into()), both_directions(&[(1, 2)]));
+    assert_eq!(links(Crash { target: target("n1") }.into()), []);
+}
+
+#[test]
+fn flapping_does_not_affect_overlapping_partition() {
+    let flapping = Flapping { groups: vec![targets(&["n1"]), targets(&["n2", "n3"])], down_ms: 10, up_ms: 10 }.into();
+    let mut active = active(vec![flapping, Partition { groups: vec![targets(&["n1"]), targets(&["n2"])] }.into()]);
+    active.flap(0, true);
+    assert_eq!(partitioned_links(&active), [], "flapping an inactive fault has no effect");
+    active.start(0, None);
+    active.start(1, None);
+    assert_eq!(partitioned_links(&active), both_directions(&[(1, 2), (1, 3)]));
+    active.flap(0, false);
+    assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
+    active.flap(0, true);
+    active.end(1);
+    assert_eq!(partitioned_links(&active), both_directions(&[(1, 2), (1, 3)]));
+}
+
+/// Generates a fault of any kind as the nemesis would in [`two_sites`].
+fn sampled_kind() -> impl Strategy<Value = FaultKind> {
+    (prop::sample::select(FaultKind::NAMES), any::<u64>()).prop_map(|(name, seed)| {
+        FaultKind::sample(name, &mut FaultSampler::new(&two_sites(), &NemesisRanges::default(), seed))
+    })
+}
+
+/// Generates a valid fault for [`two_sites`]: a link or process fault with arbitrary hosts, or any sampled kind.
+fn any_kind() -> impl Strategy<Value = FaultKind> {
+    let node = (1u16..=5).prop_map(|node| target(&format!("n{node}")));
+    let some = proptest::sample::subsequence(vec!["n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"], 1..=4);
+    let some = some.prop_map(|names| targets(&names));
+    let groups = || {
+        prop::collection::vec(0usize..3, 7).prop_filter_map("two groups", |groups| {
+            let hosts = ["n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"];
+            let group = |wanted| -> Vec<Target> {
+                let members = hosts.iter().zip(&groups).filter(|(_, group)| **group == wanted);
+                members.map(|(host, _)| target(host)).collect()
+            };
+            let (left, right) = (group(0), group(1));
+            (!left.is_empty() && !right.is_empty()).then(|| vec![left, right])
+        })
+    };
+    let chaos = (0u32..=1_000_000, 0u32..=1_000_000, 1u64..50, 0u32..=1_000_000, 1u64..5).prop_map(
+        |(loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms)| MessageChaos {
+            loss_ppm,
+            reorder_ppm,
+            reorder_ms,
+            duplicate_ppm,
+            jitter_ms,
+        },
+    );
+    let kinds = proptest::sample::subsequence(MessageKind::ALL.to_vec(), 0..=MessageKind::ALL.len());
+    let pair = (some.clone(), some.clone());
+    prop_oneof![
+        groups().prop_map(|groups| Partition { groups }.into()),
+        pair.clone().prop_map(|(from, to)| OneWay { from, to }.into()),
+        Just(MajoritiesRing { order: targets(&["n3", "n1", "n5", "n2", "n4"]) }.into()),
+        groups().prop_map(|groups| Flapping { groups, down_ms: 10, up_ms: 10 }.into()),
+        (prop_oneof![node.clone(), Just(target("@leader"))], any::<bool>())
+            .prop_map(|(target, from_clients)| Isolate { target, from_clients }.into()),
+        (pair.clone(), 1u64..100).prop_map(|((a, b), extra_ms)| Latency { a, b, extra_ms }.into()),
+        pair.clone().prop_map(|(a, b)| Hold { a, b }.into()),
+        (pair, kinds, chaos).prop_map(|((from, to), kinds, chaos)| Messages { from, to, kinds, chaos }.into()),
+        prop_oneof![node.clone(), Just(target("@leader"))].prop_map(|target| Crash { target }.into()),
+        node.prop_map(|target| Pause { target }.into()),
+        sampled_kind(),
+    ]
+}
+
+proptest! {
+    /// After any sequence of starts and ends, the state depends only on the active faults.
+    #[test]
+    fn the_state_is_a_function_of_the_active_set(
+        kinds in prop::collection::vec(any_kind(), 1..8),
+        steps in prop::collection::vec((any::<prop::sample::Index>(), 0u8..4), 0..40),
+    ) {
+        let fresh = active(kinds);
+        let faults = fresh.effects.len();
+        let mut lived = fresh.clone();
+        let mut state: Vec<Option<bool>> = vec![None; faults];
+        for (index, step) in &steps {
+            let index = index.index(faults);
+            match step {
+                // Starts are about as common as ends, so that active sets of every size occur.
+                0 => { lived.end(index as u32); state[index] = None; }
+                1 if state[index].is_some() => { lived.flap(index as u32, false); state[index] = Some(true); }
+                _ => { lived.start(index as u32, Some(HostId(3))); state[index] = Some(false); }
+            }
+        }
+        // Start the same faults directly, in reverse order.
+        let mut direct = fresh.clone();
+        for (index, dormant) in state.iter().enumerate().rev() {
+            if let Some(dormant) = dormant {
+                direct.start(index as u32, Some(HostId(3)));
+                if *dormant { direct.flap(index as u32, false); }
+            }
+        }
+        prop_assert_eq!(&lived, &direct);
+        // Compare with the manual combination of each fault's individual effect.
+        let alone: Vec<ActiveFaults> = (0..faults).filter(|index| state[*index] == Some(false)).map(|index| {
+            let mut alone = fresh.clone();
+            alone.start(index as u32, Some(HostId(3)));
+            alone
+        }).collect();
+        for (from, to) in (1..=7).flat_map(|from| (1..=7).map(move |to| (HostId(from), HostId(to)))) {
+            let links = || alone.iter().map(|alone| alone.link(from, to));
+            prop_assert_eq!(lived.link(from, to), LinkState {
+                partitioned: links().any(|link| link.partitioned),
+                hold: links().any(|link| link.hold),
+                extra_ns: links().map(|link| link.extra_ns).max().unwrap_or(0),
+            });
+            let processes = alone.iter().map(|alone| alone.process(from));
+            prop_assert_eq!(lived.process(from), processes.max().unwrap_or_default());
+        }
+        prop_assert_eq!(lived.faults().count(), state.iter().flatten().count());
+        for (index, on) in state.iter().enumerate() {
+            if on.is_some() { lived.end(index as u32); }
+        }
+        prop_assert_eq!(lived, fresh);
+    }
+}

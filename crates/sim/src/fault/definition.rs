@@ -1,0 +1,171 @@
+//! The trait and metadata that define a kind of fault. Each kind has its own module in [`super::kinds`].
+
+use super::effect::{FaultEffect, TargetResolver};
+use super::field::FieldDescriptor;
+use super::field_validation::{FieldError, TargetValidator};
+use super::ranges::NemesisRanges;
+use super::remaining_hosts::RemainingHosts;
+use super::sampler::FaultSampler;
+use super::topology::Target;
+use serde::Serialize;
+use std::fmt;
+
+/// The definition of a kind of fault, implemented by a struct of its fields. `Display` gives a human-readable
+/// description.
+pub trait FaultDefinition: Sized + fmt::Display + 'static {
+    /// The static metadata of the kind.
+    const DESCRIPTOR: FaultDescriptor;
+
+    /// The faults that the playground offers in the context menu of a link or node.
+    const MENU_ACTIONS: &'static [MenuAction<Self>] = &[];
+
+    /// Validates the fields against the topology.
+    ///
+    /// # Errors
+    /// Returns an error for the first invalid field.
+    ///
+    /// # Panics
+    /// The default implementation checks that the single target is a node or a role, and panics if there is none. Kinds
+    /// without a single target must override it.
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+        validator.validate_node_or_role(self.target().expect("a kind without a single target must override `validate`"))
+    }
+
+    /// Returns the effect of the fault on the hosts of a run.
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect;
+
+    /// Samples a fault of this kind for the nemesis. The order of samples determines every seed's schedule and must not
+    /// change.
+    fn sample(sampler: &mut FaultSampler) -> Self;
+
+    /// Returns the fault restricted to the remaining hosts, or `None` if it affects none of them.
+    fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self>;
+
+    /// Returns the target, if the fault has exactly one.
+    fn target(&self) -> Option<&Target> {
+        None
+    }
+
+    /// Returns the targets that may be roles.
+    fn role_targets(&self) -> Vec<&Target> {
+        self.target().into_iter().collect()
+    }
+
+    /// Returns the groups of a plain partition to which the shrinker may simplify this fault, if there is one.
+    fn simplified_partition(&self) -> Option<Vec<Vec<Target>>> {
+        None
+    }
+
+    /// Returns the down and up intervals, if the fault flaps.
+    fn flap_intervals(&self) -> Option<FlapIntervals> {
+        None
+    }
+
+    /// Returns the range of durations for sampled faults, in milliseconds, if this kind overrides the default.
+    fn duration_range_ms(_ranges: &NemesisRanges) -> Option<[u64; 2]> {
+        None
+    }
+}
+
+/// The static metadata of a kind of fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct FaultDescriptor {
+    /// The name in scenario files, which is also the module name.
+    pub name: &'static str,
+    /// The component that the fault affects.
+    pub family: FaultFamily,
+    /// The title of the fault's band in the timeline, at most 14 columns wide. Kinds with the same title share a band.
+    pub title: &'static str,
+    /// A short description, shown in the fault reference.
+    #[serde(rename = "does")]
+    pub summary: &'static str,
+    /// The fields, in declaration order.
+    pub fields: &'static [FieldDescriptor],
+    /// Whether the nemesis may choose this kind.
+    #[serde(flatten)]
+    pub nemesis_policy: NemesisPolicy,
+    /// The minimum number of nodes for the nemesis to choose this kind.
+    #[serde(rename = "least_nodes")]
+    pub min_nodes: usize,
+    /// The impact on the targeted nodes.
+    #[serde(rename = "leaves")]
+    pub impact: NodeImpact,
+}
+
+impl FaultDescriptor {
+    /// Returns whether any field accepts a role.
+    pub(crate) fn accepts_roles(&self) -> bool {
+        self.fields.iter().any(FieldDescriptor::accepts_role)
+    }
+}
+
+/// The category of a fault, by the component that it affects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FaultFamily {
+    /// Links drop all messages.
+    Partition,
+    /// Links delay all messages.
+    Delay,
+    /// Individual messages are lost, delayed or duplicated.
+    Messages,
+    /// Processes crash or pause.
+    Process,
+    /// Disks fail, slow down or lose power.
+    Disk,
+    /// Clocks are skewed.
+    Clock,
+    /// The cluster membership changes.
+    Members,
+}
+
+impl FaultFamily {
+    /// Returns whether faults of this family affect links rather than nodes.
+    pub fn affects_links(self) -> bool {
+        matches!(self, FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages)
+    }
+}
+
+/// The conditions under which the nemesis may choose a kind of fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(tag = "drawn", content = "because", rename_all = "snake_case")]
+pub enum NemesisPolicy {
+    /// Enabled unless the scenario lists other kinds.
+    #[serde(rename = "freely")]
+    ByDefault,
+    /// Enabled only if the scenario lists the kind, because not every system supports it.
+    IfNamed,
+    /// Never enabled, for the given reason.
+    Never(&'static str),
+}
+
+/// The impact of a fault on its nodes. The nemesis keeps a majority of nodes available.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeImpact {
+    /// The nodes can serve requests if they are reachable.
+    #[serde(rename = "able")]
+    Available,
+    /// The nodes are running but cannot serve requests.
+    #[serde(rename = "unable")]
+    Unavailable,
+    /// The nodes are not running.
+    Stopped,
+}
+
+/// The down and up intervals of a flapping fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FlapIntervals {
+    /// The duration of each down interval, in milliseconds.
+    pub down_ms: u64,
+    /// The duration of each up interval, in milliseconds.
+    pub up_ms: u64,
+}
+
+/// A context-menu entry in the playground: a label and a constructor for the fault.
+pub enum MenuAction<K> {
+    /// An action on the link between two nodes or sites.
+    Link(&'static str, fn(Target, Target) -> K),
+    /// An action on a node.
+    Node(&'static str, fn(Target) -> K),
+}

@@ -1,0 +1,151 @@
+//! Conversion of triggered faults into timed faults.
+//!
+//! Once a trigger has fired, its time and node are known. [`resolve_triggers`] builds a schedule without triggers,
+//! which is stored in run results and recordings, so replay and shrinking do not depend on triggers.
+
+use super::kinds::FaultKind;
+use super::model::{Fault, Schedule};
+use super::topology::{Target, TargetRole, Topology};
+use schism_trace::HostId;
+
+/// The start time of a triggered fault and the node on which its trigger fired.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TriggerFiring {
+    /// The start time, in milliseconds since the start of the run.
+    pub at_ms: u64,
+    /// The node on which the trigger event occurred.
+    pub node: HostId,
+}
+
+/// Converts a triggered fault into a timed fault that starts at the firing time, with `@there` replaced by the node.
+/// The fault ends no later than `duration_ms`, when the load ends.
+pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology, duration_ms: u64) -> Fault {
+    let for_ms = fault.for_ms.map(|length| length.min(duration_ms - firing.at_ms));
+    let node_name = topology.name(firing.node);
+    Fault { at_ms: firing.at_ms, for_ms, kind: fault.kind.with_role(TargetRole::There, node_name), when: None }
+}
+
+/// Returns the schedule as executed, sorted by start time and without the faults whose triggers never fired.
+///
+/// The second value maps each index in `schedule` to its index in the new schedule.
+pub fn resolve_triggers(schedule: &Schedule) -> (Schedule, Vec<Option<u32>>) {
+    let is_done = |fault: &&usize| schedule.faults[**fault].when.is_none();
+    let order: Vec<usize> = start_order(schedule).iter().filter(is_done).copied().collect();
+    let mut new_indices = vec![None; schedule.faults.len()];
+    for (new, old) in (0u32..).zip(&order) {
+        new_indices[*old] = Some(new);
+    }
+    (Schedule { faults: order.iter().map(|fault| schedule.faults[*fault].clone()).collect() }, new_indices)
+}
+
+/// Returns the indices of the faults, stably sorted by start time.
+pub fn start_order(schedule: &Schedule) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..schedule.faults.len()).collect();
+    order.sort_by_key(|fault| schedule.faults[*fault].at_ms);
+    order
+}
+
+impl FaultKind {
+    /// Returns a copy of this fault with `role` replaced by `node`.
+    ///
+    /// # Panics
+    /// Panics if the fault does not round-trip through JSON, which would be a bug in its definition.
+    #[must_use]
+    pub fn with_role(&self, role: TargetRole, node: &str) -> FaultKind {
+        if !self.targets_role(role) {
+            return self.clone();
+        }
+        // Each kind keeps its targets in different fields, so rewrite the serialized form.
+        let mut value = serde_json::to_value(self).expect("faults are plain data");
+        replace_role(&mut value, role, node);
+        serde_json::from_value(value).expect("replacing a target name keeps the fault valid")
+    }
+
+    /// Returns a copy of this fault that targets the node on which its trigger fires. Faults without a single target
+    /// are unchanged.
+    #[must_use]
+    pub fn with_trigger_node_target(&self) -> FaultKind {
+        self.with_target(&Target(TargetRole::There.name().to_owned()))
+    }
+
+    /// Returns a copy of this fault with the given target. Faults without a single target are unchanged.
+    ///
+    /// # Panics
+    /// Panics if the kind keeps its single target in a field other than `target`.
+    #[must_use]
+    pub fn with_target(&self, target: &Target) -> FaultKind {
+        if self.target().is_none() {
+            return self.clone();
+        }
+        let mut value = serde_json::to_value(self).expect("faults are plain data");
+        value["target"] = target.0.as_str().into();
+        serde_json::from_value(value).expect("a single target is stored in the `target` field")
+    }
+
+    /// Returns whether the fault targets `@there`, the node on which its trigger fires.
+    pub fn targets_trigger_node(&self) -> bool {
+        self.targets_role(TargetRole::There)
+    }
+
+    /// Returns the role that the fault targets, if any. A valid fault targets at most one.
+    pub fn role(&self) -> Option<TargetRole> {
+        TargetRole::ALL.iter().copied().find(|role| self.targets_role(*role))
+    }
+
+    /// Returns whether `role` is one of the fault's targets.
+    pub fn targets_role(&self, role: TargetRole) -> bool {
+        self.role_targets().iter().any(|target| target.0 == role.name())
+    }
+}
+
+fn replace_role(value: &mut serde_json::Value, role: TargetRole, node: &str) {
+    use serde_json::Value;
+    match value {
+        Value::String(text) if text == role.name() => node.clone_into(text),
+        Value::Array(list) => list.iter_mut().for_each(|value| replace_role(value, role, node)),
+        Value::Object(fields) => fields.values_mut().for_each(|value| replace_role(value, role, node)),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::kinds::{Crash, OneWay};
+    use crate::fault::topology::Target;
+    use crate::fault::topology::tests::two_sites;
+    use crate::fault::trigger::{Trigger, TriggerEvent};
+
+    fn there() -> Target {
+        Target(TargetRole::There.name().into())
+    }
+
+    #[test]
+    fn fired_trigger_becomes_timed_fault() {
+        let trigger = Trigger { event: TriggerEvent::LeaderElected, delay_ms: 20 };
+        let triggered =
+            Fault { at_ms: 1000, for_ms: Some(900), kind: Crash { target: there() }.into(), when: Some(trigger) };
+        assert_eq!(
+            triggered.to_string(),
+            "crash of @there, for 0.900 s, when a node becomes leader, 20 ms later, not before 1.000 s"
+        );
+        let begun = to_timed_fault(&triggered, TriggerFiring { at_ms: 1500, node: HostId(2) }, &two_sites(), 2000);
+        let plain =
+            Fault { at_ms: 1500, for_ms: Some(500), kind: Crash { target: Target("n2".into()) }.into(), when: None };
+        assert_eq!(begun, plain, "the fault ends with the load");
+        // The trigger of the first fault never fired.
+        let early = Fault { at_ms: 100, ..plain.clone() };
+        let (schedule, moved) = resolve_triggers(&Schedule { faults: vec![triggered, plain.clone(), early.clone()] });
+        assert_eq!(schedule.faults, [early, plain]);
+        assert_eq!(moved, [None, Some(1), Some(0)]);
+    }
+
+    #[test]
+    fn role_is_replaced_in_any_field() {
+        let partition = OneWay { from: vec![there()], to: vec![Target("n1".into())] };
+        let kind: FaultKind = partition.into();
+        assert!(kind.targets_trigger_node());
+        assert_eq!(kind.with_role(TargetRole::There, "n3").to_string(), "one-way partition n3 -> n1");
+        assert!(!kind.with_role(TargetRole::There, "n3").targets_trigger_node());
+    }
+}

@@ -1,0 +1,213 @@
+//! Validation of the targets and numeric ranges in a fault's fields.
+
+use super::message_chaos::MessageChaos;
+use super::topology::{ResolvedTarget, Target, Topology};
+use schism_trace::HostSet;
+use std::ops::RangeInclusive;
+
+/// A validation error: the field name, the problem, and a hint on the allowed values.
+pub type FieldError = (&'static str, String, String);
+
+/// The valid range of durations and counts. The upper bound, one day in milliseconds, prevents overflow in nanoseconds.
+pub(crate) const POSITIVE_RANGE: RangeInclusive<u64> = 1..=86_400_000;
+/// The valid range of probabilities, in parts per million.
+pub(crate) const PROBABILITY_PPM: RangeInclusive<u32> = 0..=1_000_000;
+/// The valid range of message delays, in milliseconds.
+pub(crate) const DELAY_MS: RangeInclusive<u64> = 0..=3_600_000;
+
+/// Creates a validation error for `field`.
+///
+/// # Errors
+/// Always returns an error.
+pub fn field_error<T>(
+    field: &'static str,
+    problem: impl Into<String>,
+    help: impl Into<String>,
+) -> Result<T, FieldError> {
+    Err((field, problem.into(), help.into()))
+}
+
+/// Checks that a duration or count is within `POSITIVE_RANGE`.
+pub(crate) fn validate_positive(field: &'static str, value: u64) -> Result<(), FieldError> {
+    if POSITIVE_RANGE.contains(&value) {
+        Ok(())
+    } else {
+        field_error(field, format!("{value} ms is out of range"), "allowed: 1 to 86400000 (a day)")
+    }
+}
+
+/// Validates an optional `at_operation` field, which selects a disk operation by number.
+///
+/// # Errors
+/// Returns an error if the number is out of range.
+pub fn validate_operation_number(number: Option<u64>) -> Result<(), FieldError> {
+    match number {
+        Some(n) if !POSITIVE_RANGE.contains(&n) => {
+            field_error("at_operation", format!("operation number {n} is out of range"), "allowed: 1 to 86400000")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Validates the probabilities and delays of `message_chaos`.
+///
+/// # Errors
+/// Returns an error for the first field that is out of range.
+pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldError> {
+    let probabilities =
+        [("loss_ppm", chaos.loss_ppm), ("reorder_ppm", chaos.reorder_ppm), ("duplicate_ppm", chaos.duplicate_ppm)];
+    for (field, ppm) in probabilities {
+        if !PROBABILITY_PPM.contains(&ppm) {
+            return field_error(
+                field,
+                format!("a probability of {ppm} ppm exceeds 100%"),
+                "allowed: 0 to 1000000 parts per million",
+            );
+        }
+    }
+    if chaos.reorder_ppm > 0 && chaos.reorder_ms == 0 {
+        return field_error("reorder_ms", "reordering requires a nonzero delay", "allowed: 1 or more");
+    }
+    for (field, ms) in [("reorder_ms", chaos.reorder_ms), ("jitter_ms", chaos.jitter_ms)] {
+        if !DELAY_MS.contains(&ms) {
+            return field_error(field, format!("{ms} ms is longer than an hour"), "allowed: 0 to 3600000");
+        }
+    }
+    Ok(())
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum RolePolicy {
+    Allowed,
+    Rejected,
+}
+
+/// A validator for the host names in a fault.
+#[derive(Debug, Clone, Copy)]
+pub struct TargetValidator<'a> {
+    /// The hosts of the run.
+    pub topology: &'a Topology,
+    /// The names of the fault kinds that accept a role, listed in error messages.
+    pub kinds_with_roles: &'a [&'static str],
+}
+
+impl TargetValidator<'_> {
+    /// Resolves a non-empty list of targets that contains no roles.
+    ///
+    /// # Errors
+    /// Returns an error if the list is empty or too long, or contains a role or an unknown name.
+    pub fn resolve_hosts(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, FieldError> {
+        not_empty(field, targets)?;
+        self.resolve(field, targets, RolePolicy::Rejected)
+    }
+
+    /// Resolves a possibly empty list of targets that contains no roles.
+    pub(crate) fn resolve_optional_hosts(
+        &self,
+        field: &'static str,
+        targets: &[Target],
+    ) -> Result<HostSet, FieldError> {
+        self.resolve(field, targets, RolePolicy::Rejected)
+    }
+
+    /// Resolves a non-empty list of targets. Roles are accepted but omitted from the result.
+    pub(crate) fn resolve_hosts_or_role(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, FieldError> {
+        not_empty(field, targets)?;
+        self.resolve(field, targets, RolePolicy::Allowed)
+    }
+
+    /// Validates the `target` of a process, disk or clock fault.
+    ///
+    /// # Errors
+    /// Returns an error unless `target` is a node, the nodes of a site, or a role.
+    pub fn validate_node_or_role(&self, target: &Target) -> Result<(), FieldError> {
+        let set = self.resolve_hosts_or_role("target", std::slice::from_ref(target))?;
+        match set.difference(self.topology.all_nodes()).iter().next() {
+            Some(client) => field_error(
+                "target",
+                format!("`{}` includes `{}`, which is not a node", target.0, self.topology.name(client)),
+                "allowed: a node, the nodes of a site (`SITE.nodes`), or a role",
+            ),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns whether `target` is a role.
+    pub(crate) fn is_role(&self, target: &Target) -> bool {
+        matches!(self.topology.resolve(target), Ok(ResolvedTarget::Role(_)))
+    }
+
+    /// Validates the groups of a partition.
+    ///
+    /// # Errors
+    /// Returns an error if there are fewer than two groups, a group is invalid, or two groups overlap.
+    pub fn validate_groups(&self, groups: &[Vec<Target>]) -> Result<(), FieldError> {
+        if groups.len() < 2 {
+            return field_error(
+                "groups",
+                format!("expected at least two groups, found {}", groups.len()),
+                "list two or more groups",
+            );
+        }
+        let mut seen = HostSet::EMPTY;
+        for group in groups {
+            let set = self.resolve_hosts("groups", group)?;
+            self.validate_disjoint("groups", seen, set)?;
+            seen = seen.union(set);
+        }
+        Ok(())
+    }
+
+    /// Checks that two sets of hosts are disjoint.
+    ///
+    /// # Errors
+    /// Returns an error for `field` if the sets share a host.
+    pub fn validate_disjoint(&self, field: &'static str, first: HostSet, second: HostSet) -> Result<(), FieldError> {
+        match first.intersection(second).iter().next() {
+            Some(host) => {
+                let problem = format!("`{}` is in two groups", self.topology.name(host));
+                field_error(field, problem, "allowed: disjoint groups")
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn resolve(&self, field: &'static str, targets: &[Target], roles: RolePolicy) -> Result<HostSet, FieldError> {
+        let hosts = self.topology.names.len();
+        if targets.len() > 3 * hosts {
+            return field_error(
+                field,
+                format!("{} names for {} hosts", targets.len(), hosts - 1),
+                "list each host once",
+            );
+        }
+        let mut set = HostSet::EMPTY;
+        for target in targets {
+            match self.topology.resolve(target) {
+                Ok(ResolvedTarget::Hosts(hosts)) => set = set.union(hosts),
+                Ok(ResolvedTarget::Role(_)) if roles == RolePolicy::Allowed => {}
+                Ok(ResolvedTarget::Role(role)) => {
+                    return field_error(
+                        field,
+                        format!("the role `{role}` is not allowed here"),
+                        format!("allowed: nodes and sites; roles only in {}", self.kinds_with_roles.join(", ")),
+                    );
+                }
+                Err(unknown) => {
+                    let roles = |name: &&String| roles == RolePolicy::Allowed || !name.starts_with('@');
+                    let allowed: Vec<&str> = unknown.allowed.iter().filter(roles).map(String::as_str).collect();
+                    let allowed = format!("allowed: {}", allowed.join(", "));
+                    return field_error(field, format!("unknown node or site `{}`", unknown.name), allowed);
+                }
+            }
+        }
+        Ok(set)
+    }
+}
+
+fn not_empty(field: &'static str, targets: &[Target]) -> Result<(), FieldError> {
+    if targets.is_empty() {
+        return field_error(field, "the list is empty", "list at least one node or site");
+    }
+    Ok(())
+}

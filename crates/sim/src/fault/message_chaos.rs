@@ -1,0 +1,238 @@
+//! Loss, delay and duplication of individual messages, decided by a hash or by an explicit list.
+//!
+//! Between nodes, a decision depends only on the seed, the directed link, the message kind and the number of earlier
+//! messages of that kind on the link. On client links it depends only on the seed, the operation and the attempt.
+//! Adding or removing a message therefore does not shift unrelated decisions.
+//!
+//! Every decision can be recorded as a [`MessageFault`] and replayed from a list that the shrinker edits. Jitter is
+//! part of the link latency and is always computed from the hash.
+
+use schism_trace::rng;
+use schism_trace::{HostId, MessageKind};
+use serde::{Deserialize, Serialize};
+
+/// The rates of message loss, reordering and duplication. Probabilities are in parts per million.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MessageChaos {
+    /// Probability that a message is lost.
+    pub loss_ppm: u32,
+    /// Probability that a message is delayed by up to `reorder_ms`, so that later ones overtake it.
+    pub reorder_ppm: u32,
+    /// Maximum extra delay of a reordered message or of a duplicate, in milliseconds.
+    pub reorder_ms: u64,
+    /// Probability that a message is delivered twice.
+    pub duplicate_ppm: u32,
+    /// Maximum jitter added to every message, in milliseconds.
+    pub jitter_ms: u64,
+}
+
+/// A key that identifies one message independently of other traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct MessageKey {
+    /// The sender.
+    pub from: HostId,
+    /// The receiver.
+    pub to: HostId,
+    /// The message kind.
+    pub kind: MessageKind,
+    /// Between nodes, the number of earlier messages of this kind on this directed link. On client links, the message
+    /// number of an [`AttemptId`](schism_trace::AttemptId).
+    pub n: u64,
+}
+
+/// The decision whether to drop, delay or duplicate a message.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DeliveryDecision {
+    /// Whether the message is lost.
+    pub lost: bool,
+    /// The extra delay, in nanoseconds, excluding jitter.
+    pub delay_ns: u64,
+    /// The delay of the second copy, in nanoseconds, if the message is duplicated.
+    pub duplicate_ns: Option<u64>,
+}
+
+/// An explicit fault applied to one message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageFault {
+    /// The affected message.
+    #[serde(flatten)]
+    pub key: MessageKey,
+    /// The action applied to the message.
+    #[serde(rename = "what")]
+    pub action: MessageFaultKind,
+    /// The delay of the message or of its duplicate, in microseconds. Zero for a loss.
+    #[serde(default)]
+    pub us: u64,
+}
+
+/// The action of a [`MessageFault`].
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum MessageFaultKind {
+    /// The message is lost.
+    Lose,
+    /// The message is delayed.
+    Delay,
+    /// The message is delivered twice.
+    Duplicate,
+}
+
+/// Hash salts that make the decisions about one message independent of each other.
+#[derive(Clone, Copy)]
+enum Salt {
+    Loss,
+    Reorder,
+    ReorderBy,
+    Duplicate,
+    DuplicateBy,
+    Jitter,
+}
+
+fn sample_hash(seed: u64, key: &MessageKey, salt: Salt) -> u64 {
+    let link = u64::from(key.from.0) << 32 | u64::from(key.to.0) << 16 | key.kind as u64;
+    rng::hash(seed, &[0x6368_616f_7300 + salt as u64, link, key.n])
+}
+
+/// Returns a delay of at least one microsecond, rounded to whole microseconds so that a [`MessageFault`] stores it
+/// exactly.
+fn delay_ns(sample: u64, up_to_ms: u64) -> u64 {
+    (1 + rng::scale_below(sample, (up_to_ms * 1000).max(1))) * 1000
+}
+
+impl MessageChaos {
+    /// No loss, delay, duplication or jitter.
+    pub const NONE: MessageChaos =
+        MessageChaos { loss_ppm: 0, reorder_ppm: 0, reorder_ms: 0, duplicate_ppm: 0, jitter_ms: 0 };
+
+    /// Combines two settings. Independent probabilities p and q yield 1 - (1 - p)(1 - q), and delays yield their
+    /// maximum.
+    pub fn combine(&self, other: &MessageChaos) -> MessageChaos {
+        let either = |p: u32, q: u32| {
+            let (p, q) = (u64::from(p.min(1_000_000)), u64::from(q.min(1_000_000)));
+            (p + q - p * q / 1_000_000) as u32
+        };
+        MessageChaos {
+            loss_ppm: either(self.loss_ppm, other.loss_ppm),
+            reorder_ppm: either(self.reorder_ppm, other.reorder_ppm),
+            reorder_ms: self.reorder_ms.max(other.reorder_ms),
+            duplicate_ppm: either(self.duplicate_ppm, other.duplicate_ppm),
+            jitter_ms: self.jitter_ms.max(other.jitter_ms),
+        }
+    }
+
+    /// Returns whether duplication is the only enabled effect.
+    pub fn only_duplicates(&self) -> bool {
+        let MessageChaos { loss_ppm, reorder_ppm, duplicate_ppm, jitter_ms, .. } = *self;
+        duplicate_ppm > 0 && loss_ppm == 0 && reorder_ppm == 0 && jitter_ms == 0
+    }
+
+    /// Decides whether the message identified by `key` is dropped, delayed or duplicated.
+    pub fn decide(&self, seed: u64, key: &MessageKey) -> DeliveryDecision {
+        let happens = |salt, ppm: u32| ppm > 0 && rng::bernoulli(sample_hash(seed, key, salt), ppm);
+        if happens(Salt::Loss, self.loss_ppm) {
+            return DeliveryDecision { lost: true, ..DeliveryDecision::default() };
+        }
+        let reordered = happens(Salt::Reorder, self.reorder_ppm);
+        let duplicated = happens(Salt::Duplicate, self.duplicate_ppm);
+        DeliveryDecision {
+            lost: false,
+            delay_ns: if reordered { delay_ns(sample_hash(seed, key, Salt::ReorderBy), self.reorder_ms) } else { 0 },
+            duplicate_ns: duplicated
+                .then(|| delay_ns(sample_hash(seed, key, Salt::DuplicateBy), self.reorder_ms.max(1))),
+        }
+    }
+
+    /// Returns the jitter of the message identified by `key`, in nanoseconds, uniform between 0 and `jitter_ms`.
+    pub fn jitter_ns(&self, seed: u64, key: &MessageKey) -> u64 {
+        if self.jitter_ms == 0 {
+            return 0;
+        }
+        rng::scale_below(sample_hash(seed, key, Salt::Jitter), self.jitter_ms * 1000 + 1) * 1000
+    }
+}
+
+impl DeliveryDecision {
+    /// Returns the explicit message faults that reproduce this decision.
+    pub fn message_faults(&self, key: MessageKey) -> impl Iterator<Item = MessageFault> {
+        let lose = self.lost.then_some(MessageFault { key, action: MessageFaultKind::Lose, us: 0 });
+        let delay = (self.delay_ns > 0).then_some(MessageFault {
+            key,
+            action: MessageFaultKind::Delay,
+            us: self.delay_ns / 1000,
+        });
+        let duplicate =
+            self.duplicate_ns.map(|ns| MessageFault { key, action: MessageFaultKind::Duplicate, us: ns / 1000 });
+        lose.into_iter().chain(delay).chain(duplicate)
+    }
+
+    /// Returns this decision with `message_fault` applied.
+    pub fn with_fault(mut self, message_fault: &MessageFault) -> DeliveryDecision {
+        match message_fault.action {
+            MessageFaultKind::Lose => self.lost = true,
+            MessageFaultKind::Delay => self.delay_ns = message_fault.us * 1000,
+            MessageFaultKind::Duplicate => self.duplicate_ns = Some(message_fault.us * 1000),
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CHAOS: MessageChaos =
+        MessageChaos { loss_ppm: 20_000, reorder_ppm: 50_000, reorder_ms: 30, duplicate_ppm: 30_000, jitter_ms: 2 };
+
+    fn message_key(n: u64) -> MessageKey {
+        MessageKey { from: HostId(1), to: HostId(2), kind: MessageKind::AppendEntries, n }
+    }
+
+    #[test]
+    fn explicit_faults_reproduce_hashed_decisions() {
+        for n in 0..20_000 {
+            let decision = CHAOS.decide(9, &message_key(n));
+            let again = decision
+                .message_faults(message_key(n))
+                .fold(DeliveryDecision::default(), |decision, message_fault| decision.with_fault(&message_fault));
+            assert_eq!(decision, again);
+        }
+    }
+
+    #[test]
+    fn frequencies_match_the_probabilities() {
+        let decisions: Vec<DeliveryDecision> = (0..100_000).map(|n| CHAOS.decide(9, &message_key(n))).collect();
+        let count = |f: fn(&&DeliveryDecision) -> bool| decisions.iter().filter(f).count();
+        assert!((1_800..2_200).contains(&count(|decision| decision.lost)));
+        assert!((4_500..5_400).contains(&count(|decision| decision.delay_ns > 0)));
+        assert!((2_650..3_250).contains(&count(|decision| decision.duplicate_ns.is_some())));
+        assert!(decisions.iter().all(|decision| decision.delay_ns <= 30_001_000));
+    }
+
+    #[test]
+    fn a_decision_depends_on_its_own_message_only() {
+        let mut other_kind = message_key(3);
+        other_kind.kind = MessageKind::Vote;
+        let decisions =
+            |seed| -> Vec<DeliveryDecision> { (0..1000).map(|n| CHAOS.decide(seed, &message_key(n))).collect() };
+        assert_eq!(decisions(1), decisions(1));
+        assert_ne!(decisions(1), decisions(2));
+        assert!(
+            (0..1000).any(|n| CHAOS.decide(1, &message_key(n)) != CHAOS.decide(1, &MessageKey { n, ..other_kind }))
+        );
+    }
+}

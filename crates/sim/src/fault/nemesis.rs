@@ -1,0 +1,506 @@
+//! The nemesis: a generator of fault schedules.
+//!
+//! Faults may overlap, but a majority of nodes always stays up and every fault ends, so the cluster is expected to
+//! recover. If the kinds are unrestricted, every schedule of eight or more faults contains an isolation of the leader,
+//! a crash, a one-way partition and a partition. Its first fault removes the leader while no other fault is active, so
+//! leadership changes at least once.
+
+use super::definition::{FaultDefinition, FaultDescriptor, NemesisPolicy, NodeImpact};
+use super::kinds::{Crash, Isolate, Latency, OneWay, Partition, PowerLoss};
+use super::model::{Fault, FaultKind};
+use super::ranges::NemesisRanges;
+use super::sampler::FaultSampler;
+use super::topology::Topology;
+use super::trigger::{Trigger, TriggerEvent};
+use serde::{Deserialize, Serialize};
+
+/// A generator of fault schedules.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Nemesis {
+    /// The number of faults to generate.
+    pub faults: u32,
+    /// The earliest start time of a fault, in milliseconds.
+    pub start_ms: u64,
+    /// The time by which every fault has ended, in milliseconds.
+    pub until_ms: u64,
+    /// The minimum duration of a fault, in milliseconds.
+    pub min_ms: u64,
+    /// The maximum duration of a fault, in milliseconds.
+    pub max_ms: u64,
+    /// The fault kinds to choose from, by their names in scenario files. A kind that is listed twice is chosen twice as
+    /// often.
+    ///
+    /// An empty list enables all link and process faults. Disk, power, clock and membership faults must be listed
+    /// explicitly, because not every system supports them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kinds: Vec<String>,
+    /// The ranges of the fault parameters.
+    #[serde(skip_serializing_if = "NemesisRanges::is_default")]
+    pub ranges: NemesisRanges,
+    /// The percentage of faults that wait for a trigger. Their start times are not known in advance, so they may take
+    /// down a majority of nodes.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub triggered_percent: u64,
+    /// The percentage of faults that are correlated with another fault: they target the same node, during or just
+    /// before that fault.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub correlated_percent: u64,
+    /// The duration of a final isolation of the leader at `until_ms`, in milliseconds, or 0 for none. This forces a
+    /// failover for every seed, and exposes state that the other faults left only on the leader.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub failover_ms: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+impl Default for Nemesis {
+    fn default() -> Self {
+        Nemesis {
+            faults: 8,
+            start_ms: 5000,
+            until_ms: 25_000,
+            min_ms: 500,
+            max_ms: 5000,
+            kinds: Vec::new(),
+            ranges: NemesisRanges::default(),
+            triggered_percent: 0,
+            correlated_percent: 0,
+            failover_ms: 0,
+        }
+    }
+}
+
+/// The number of faults from which every schedule contains the [`REQUIRED_KINDS`].
+const MIN_FAULTS_FOR_REQUIRED_KINDS: usize = 8;
+
+/// The kinds that a sufficiently long schedule always contains, if they are enabled. One of the first two starts the
+/// schedule.
+const REQUIRED_KINDS: [&str; 4] = [ISOLATE, CRASH, OneWay::DESCRIPTOR.name, Partition::DESCRIPTOR.name];
+const ISOLATE: &str = Isolate::DESCRIPTOR.name;
+const CRASH: &str = Crash::DESCRIPTOR.name;
+
+/// The maximum time by which a correlated fault precedes the other fault.
+const MAX_LEAD_MS: u64 = 500;
+
+/// The time within which a continuously written disk usually seeks.
+const SEEK_WITHIN_MS: u64 = 6000;
+
+/// The number of attempts to place a fault without taking down a majority, before a latency fault is substituted.
+const MAX_PLACEMENT_ATTEMPTS: usize = 64;
+
+impl Nemesis {
+    /// Returns the fault kinds that can be generated in `topology`, in declaration order.
+    pub fn possible_kinds(topology: &Topology) -> Vec<&'static str> {
+        Nemesis::possible(topology).map(|descriptor| descriptor.name).collect()
+    }
+
+    fn possible(topology: &Topology) -> impl Iterator<Item = &'static FaultDescriptor> + use<> {
+        let nodes = topology.nodes;
+        let descriptors = FaultKind::DESCRIPTORS
+            .iter()
+            .filter(|descriptor| !matches!(descriptor.nemesis_policy, NemesisPolicy::Never(_)));
+        descriptors.filter(move |descriptor| nodes >= descriptor.min_nodes)
+    }
+
+    /// Returns the fault kinds that this nemesis chooses from in `topology`, in declaration order.
+    pub fn enabled_kinds(&self, topology: &Topology) -> Vec<&'static str> {
+        let times = |descriptor: &FaultDescriptor| match self.kinds.is_empty() {
+            true => usize::from(descriptor.nemesis_policy == NemesisPolicy::ByDefault),
+            false => self.kinds.iter().filter(|wanted| *wanted == descriptor.name).count(),
+        };
+        Nemesis::possible(topology)
+            .flat_map(|descriptor| std::iter::repeat_n(descriptor.name, times(descriptor)))
+            .collect()
+    }
+
+    /// Starts power losses that wait for a seek earlier, because seeks are rare. End times are unchanged and a majority
+    /// stays up.
+    fn extend_seek_windows(&self, faults: &mut [Fault], topology: &Topology) {
+        for at in 1..faults.len() {
+            let FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }) = &faults[at].kind else { continue };
+            let from_ms = faults[at].at_ms.saturating_sub(SEEK_WITHIN_MS).max(self.start_ms);
+            let extended =
+                Fault { at_ms: from_ms, for_ms: faults[at].end_ms().map(|end| end - from_ms), ..faults[at].clone() };
+            let others = faults.iter().enumerate().filter(|(other, fault)| *other != at && disables_node(fault));
+            if max_concurrent(others.map(|(_, fault)| fault), &extended) <= (topology.nodes - 1) / 2 {
+                faults[at] = extended;
+            }
+        }
+    }
+
+    /// Shortens about half of the crashes, using a separate random stream. The first fault is exempt because it must
+    /// depose the leader.
+    fn shorten_crashes(&self, range: [u64; 2], faults: &mut [Fault], topology: &Topology, seed: u64) {
+        let mut sampler = FaultSampler::with_stream_name("restart", topology, &self.ranges, seed);
+        for fault in faults.iter_mut().skip(1) {
+            let crashes_immediately = match &fault.kind {
+                FaultKind::Crash(_) => true,
+                // The disk operation might not occur in a shorter window.
+                FaultKind::PowerLoss(loss) => loss.at_operation.is_none(),
+                _ => false,
+            };
+            if crashes_immediately && sampler.one_in(2) {
+                let length = sampler.within(range);
+                fault.for_ms = fault.for_ms.map(|original| original.min(length));
+            }
+        }
+    }
+
+    /// Correlates some faults with others, using a separate random stream. Some bugs need two faults on one node, such
+    /// as a slow clock on an isolated leader. The first fault must depose the leader, so faults correlated with it must
+    /// leave the node available.
+    fn correlate(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
+        let mut sampler = FaultSampler::with_stream_name("join", topology, &self.ranges, seed);
+        let max_down = (topology.nodes - 1) / 2;
+        for at in 1..faults.len() {
+            if sampler.between(1, 100) > self.correlated_percent || faults[at].kind.target().is_none() {
+                continue;
+            }
+            // Favour the first fault: unlike most others, it is certain to last long enough to depose a leader.
+            let joins_first = sampler.one_in(2) && !disables_node(&faults[at]);
+            let to = if joins_first { 0 } else { sampler.between(0, faults.len() as u64 - 1) as usize };
+            let other = faults[to].clone();
+            let (Some(target), Some(length), true) = (other.kind.target(), faults[at].for_ms, to != at) else {
+                continue;
+            };
+            // A role resolves to the same node only at the same instant.
+            let last_ms = if target.0.starts_with('@') { other.at_ms } else { other.end_ms().unwrap_or(other.at_ms) };
+            let from_ms = other.at_ms.saturating_sub(MAX_LEAD_MS).max(self.start_ms);
+            let at_ms = sampler.between(from_ms, last_ms.max(from_ms)).min(self.until_ms - length);
+            let correlated = Fault { at_ms, kind: faults[at].kind.with_target(target), ..faults[at].clone() };
+            let others = faults.iter().enumerate().filter(|(other, fault)| *other != at && disables_node(fault));
+            let fits = to != 0 && max_concurrent(others.map(|(_, fault)| fault), &correlated) <= max_down;
+            if !disables_node(&correlated) || fits {
+                faults[at] = correlated;
+            }
+        }
+    }
+
+    /// Returns the final isolation of the leader, if enabled.
+    fn failover(&self) -> Option<Fault> {
+        let kind = Isolate { target: FaultSampler::leader(), from_clients: false }.into();
+        (self.failover_ms > 0).then_some(Fault {
+            at_ms: self.until_ms,
+            for_ms: Some(self.failover_ms),
+            kind,
+            when: None,
+        })
+    }
+
+    /// Adds triggers to some faults. A separate random stream keeps the other faults unchanged.
+    fn add_triggers(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
+        let mut sampler = FaultSampler::with_stream_name("aim", topology, &self.ranges, seed);
+        for fault in faults {
+            if sampler.between(1, 100) > self.triggered_percent {
+                continue;
+            }
+            let event = TriggerEvent::sample(&mut sampler);
+            // A zero delay hits short-lived states, and longer delays hit slow operations.
+            let delay_ms = if sampler.one_in(3) { 0 } else { sampler.within(self.ranges.trigger_delay_ms) };
+            let delay_ms = delay_ms.max(u64::from(event == TriggerEvent::LeaderSilence));
+            fault.when = Some(Trigger { event, delay_ms });
+            fault.at_ms = sampler.between(self.start_ms, fault.at_ms);
+            if fault.kind.target().is_some() && sampler.one_in(2) {
+                fault.kind = fault.kind.with_trigger_node_target();
+            }
+        }
+    }
+
+    /// Generates the schedule for `seed`, sorted by start time.
+    ///
+    /// # Panics
+    /// Panics if the durations are inconsistent or no fault kind is enabled. Scenario validation rules out both.
+    pub fn generate(&self, topology: &Topology, seed: u64) -> Vec<Fault> {
+        let mut sampler = FaultSampler::new(topology, &self.ranges, seed);
+        let kinds = self.enabled_kinds(topology);
+        assert!(!kinds.is_empty() && self.min_ms <= self.max_ms && self.start_ms + self.max_ms <= self.until_ms);
+        let max_down = (topology.nodes - 1) / 2;
+        let mut faults: Vec<Fault> = Vec::new();
+        let mut start_ms = self.start_ms;
+        let (required, others) = self.choose_kinds(&kinds, &mut sampler);
+        let required = required.into_iter().map(|kind| (kind, true));
+        for (kind, guaranteed) in required.chain(others.into_iter().map(|kind| (kind, false))) {
+            let takes_leader = match kind {
+                ISOLATE => guaranteed,
+                // A later crash needs a concrete target, because there may be no leader at that time.
+                CRASH => guaranteed && faults.is_empty(),
+                _ => false,
+            };
+            // The guaranteed faults last long enough to depose a leader.
+            let shortest = if guaranteed { self.min_ms.midpoint(self.max_ms) } else { self.min_ms };
+            let kind = match kind {
+                ISOLATE if takes_leader => Isolate::sample_for_leader(&mut sampler).into(),
+                CRASH if takes_leader => Crash { target: FaultSampler::leader() }.into(),
+                CRASH if guaranteed => Crash { target: sampler.node() }.into(),
+                kind => FaultKind::sample(kind, &mut sampler),
+            };
+            let mut fault = Fault { at_ms: 0, for_ms: None, kind, when: None };
+            if takes_leader && faults.is_empty() {
+                let length = sampler.between(shortest, self.max_ms);
+                fault.at_ms = self.start_ms + sampler.between(0, (self.until_ms - self.start_ms - length).min(1000));
+                fault.for_ms = Some(length);
+                let end_ms = fault.at_ms + length;
+                // Start the other faults after this one, unless the window is too short.
+                start_ms = if end_ms + self.max_ms <= self.until_ms { end_ms } else { self.start_ms };
+                faults.push(fault);
+                continue;
+            }
+            let [shortest, longest] = fault.kind.duration_range_ms(&self.ranges).unwrap_or([shortest, self.max_ms]);
+            for _ in 0..MAX_PLACEMENT_ATTEMPTS {
+                let length = sampler.between(shortest, longest);
+                // A long pause may not fit after the first fault.
+                fault.at_ms = sampler.between(start_ms.min(self.until_ms - length), self.until_ms - length);
+                fault.for_ms = Some(length);
+                let others = faults.iter().filter(|other| disables_node(other));
+                if !disables_node(&fault) || max_concurrent(others, &fault) <= max_down {
+                    break;
+                }
+                fault.for_ms = None;
+            }
+            if fault.for_ms.is_none() {
+                fault.for_ms = Some(self.min_ms);
+                // The start time may have been chosen for a shorter fault.
+                fault.at_ms = fault.at_ms.min(self.until_ms - self.min_ms);
+                fault.kind = Latency::sample(&mut sampler).into();
+            }
+            faults.push(fault);
+        }
+        self.extend_seek_windows(&mut faults, topology);
+        if let Some(range) = self.ranges.restart_ms {
+            self.shorten_crashes(range, &mut faults, topology, seed);
+        }
+        if self.correlated_percent > 0 {
+            self.correlate(&mut faults, topology, seed);
+        }
+        if self.triggered_percent > 0 {
+            self.add_triggers(&mut faults, topology, seed);
+        }
+        faults.extend(self.failover());
+        faults.sort_by_key(|fault| fault.at_ms);
+        faults
+    }
+
+    /// Returns the required kinds and the remaining kinds. The latter are shuffled rounds of all kinds, so that none is
+    /// rare.
+    fn choose_kinds(
+        &self,
+        kinds: &[&'static str],
+        sampler: &mut FaultSampler,
+    ) -> (Vec<&'static str>, Vec<&'static str>) {
+        let count = self.faults as usize;
+        let mut required: Vec<&'static str> = Vec::new();
+        if count >= MIN_FAULTS_FOR_REQUIRED_KINDS {
+            required.extend(REQUIRED_KINDS.into_iter().filter(|kind| kinds.contains(kind)));
+            if required.starts_with(&REQUIRED_KINDS[..2]) && sampler.one_in(2) {
+                required.swap(0, 1);
+            }
+        }
+        let mut others: Vec<&'static str> = Vec::new();
+        while others.len() + required.len() < count {
+            let mut round = kinds.to_vec();
+            sampler.shuffle(&mut round);
+            others.extend(round);
+        }
+        others.truncate(count - required.len());
+        (required, others)
+    }
+}
+
+/// Returns whether `fault` makes a node unavailable.
+fn disables_node(fault: &Fault) -> bool {
+    fault.kind.descriptor().impact != NodeImpact::Available
+}
+
+/// Returns the maximum number of concurrently active faults during `fault`, including `fault` itself.
+fn max_concurrent<'a>(others: impl Iterator<Item = &'a Fault>, fault: &Fault) -> usize {
+    let span = |fault: &Fault| (fault.at_ms, fault.end_ms().unwrap_or(u64::MAX));
+    let (from, to) = span(fault);
+    let overlapping: Vec<(u64, u64)> = others.map(span).filter(|(begin, end)| *begin < to && from < *end).collect();
+    // The count increases only when a fault starts.
+    let instants = overlapping.iter().map(|(begin, _)| (*begin).max(from));
+    let at = |instant: u64| overlapping.iter().filter(|(begin, end)| *begin <= instant && instant < *end).count();
+    1 + instants.map(at).max().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::kinds::{Clock, Flapping, Messages, SlowDisk};
+    use crate::fault::topology::SiteSpec;
+    use crate::fault::topology::tests::two_sites;
+    use crate::fault::validate::validate;
+    use std::collections::BTreeMap;
+
+    fn chaos() -> Nemesis {
+        Nemesis { faults: 10, start_ms: 4000, until_ms: 50_000, min_ms: 1000, max_ms: 6000, ..Nemesis::default() }
+    }
+
+    #[test]
+    fn every_schedule_is_valid_ordered_and_within_its_window() {
+        for nodes in [2, 3, 4, 7] {
+            let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, clients: true, witness: false };
+            let topology = Topology::from_sites([site("east", nodes - 1), site("west", 1)]);
+            for seed in 0..300 {
+                let faults = chaos().generate(&topology, seed);
+                assert_eq!(faults.len(), 10);
+                validate(&faults, &topology, 50_000).unwrap();
+                assert!(faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
+                assert!(faults.iter().all(|fault| {
+                    let length = fault.for_ms.expect("every fault ends");
+                    fault.at_ms >= 4000 && (1000..=6000).contains(&length) && fault.at_ms + length <= 50_000
+                }));
+            }
+        }
+    }
+
+    #[test]
+    fn majority_is_never_down() {
+        let kinds = vec!["crash".into(), "pause".into()];
+        let dense = Nemesis { faults: 30, kinds, ..chaos() };
+        let mut max = 0;
+        for seed in 0..100 {
+            let faults = dense.generate(&two_sites(), seed);
+            for instant in (0..50_000).step_by(50) {
+                let down = faults.iter().filter(|fault| {
+                    matches!(fault.kind, FaultKind::Crash { .. } | FaultKind::Pause { .. })
+                        && (fault.at_ms..fault.end_ms().unwrap()).contains(&instant)
+                });
+                max = max.max(down.count());
+            }
+        }
+        assert_eq!(max, 2, "two of five nodes may be down, and sometimes are");
+    }
+
+    #[test]
+    fn power_losses_wait_for_a_seek_if_a_majority_stays_up() {
+        let kinds = ["crash", "power_loss", "power_loss"].map(String::from).to_vec();
+        let nemesis = Nemesis { kinds, ..chaos() };
+        assert_eq!(
+            nemesis.enabled_kinds(&two_sites()),
+            ["crash", "power_loss", "power_loss"],
+            "a kind that is listed twice is chosen twice"
+        );
+        let (mut waiting, mut longer) = (0, 0);
+        for seed in 0..100 {
+            let faults = nemesis.generate(&two_sites(), seed);
+            assert!(
+                faults.iter().all(|fault| max_concurrent(faults.iter().filter(|other| *other != fault), fault) <= 2)
+            );
+            for fault in &faults {
+                if let FaultKind::PowerLoss(PowerLoss { from_seek: true, torn, .. }) = fault.kind {
+                    assert!(torn);
+                    waiting += 1;
+                    longer += usize::from(fault.for_ms > Some(nemesis.max_ms));
+                }
+            }
+        }
+        assert!(waiting > 50 && longer * 3 > waiting, "{longer} of {waiting}");
+    }
+
+    #[test]
+    fn eight_faults_include_required_kinds_for_every_seed() {
+        let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
+        for seed in 0..1000 {
+            let faults = Nemesis { faults: 8, ..chaos() }.generate(&two_sites(), seed);
+            let count = |wanted: &dyn Fn(&FaultKind) -> bool| faults.iter().filter(|fault| wanted(&fault.kind)).count();
+            assert!(count(&FaultKind::is_partition) >= 3);
+            assert!(count(&FaultKind::is_one_way_partition) >= 1);
+            let leader = FaultSampler::leader();
+            assert!(count(&|kind| matches!(kind, FaultKind::Crash { .. })) >= 1);
+            assert!(count(&|kind| matches!(kind, FaultKind::Isolate(isolate) if isolate.target == leader)) >= 1);
+            // The first fault targets the leader and overlaps no other fault.
+            assert!(faults[0].kind.role_targets().contains(&&leader) && faults[0].for_ms >= Some(3500));
+            assert!(faults[0].at_ms <= 5000 && faults[1].at_ms >= faults[0].end_ms().unwrap());
+            faults.iter().for_each(|fault| *seen.entry(fault.kind.name()).or_default() += 1);
+        }
+        assert_eq!(seen.len(), 11, "every kind occurs: {seen:?}");
+        assert!(seen.values().all(|count| *count >= 300), "no kind is rare: {seen:?}");
+    }
+
+    #[test]
+    fn first_fault_is_crash_or_isolation_equally_often() {
+        let first_kind = |seed| chaos().generate(&two_sites(), seed)[0].kind.name();
+        let crashes = (0..1000).filter(|seed| first_kind(*seed) == "crash").count();
+        assert!((400..600).contains(&crashes), "{crashes} of 1000");
+    }
+
+    #[test]
+    fn short_window_yields_valid_schedule() {
+        let short = Nemesis { start_ms: 4000, until_ms: 11_000, ..chaos() };
+        for seed in 0..200 {
+            let faults = short.generate(&two_sites(), seed);
+            validate(&faults, &two_sites(), 11_000).unwrap();
+            assert_eq!(faults.len(), 10);
+        }
+    }
+
+    #[test]
+    fn schedule_depends_only_on_seed_and_respects_kinds() {
+        assert_eq!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 5));
+        assert_ne!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 6));
+        let only = Nemesis { kinds: vec!["hold".into(), "flapping".into()], ..chaos() };
+        let faults = only.generate(&two_sites(), 1);
+        assert!(faults.iter().all(|fault| ["hold", "flapping"].contains(&fault.kind.name())));
+    }
+
+    #[test]
+    fn parameters_stay_within_ranges() {
+        let kinds = ["messages", "clock", "pause", "latency", "flapping", "slow_disk"].map(String::from).to_vec();
+        let ranges = NemesisRanges {
+            drift_ppm: 100,
+            offset_ms: 0,
+            latency_ms: [3, 4],
+            flap_ms: [7, 7],
+            pause_ms: Some([8000, 9000]),
+            slow_disk_ms: [2, 2],
+            loss_ppm: [0, 10],
+            reorder_ppm: [0, 0],
+            duplicate_ppm: [1, 1],
+            ..NemesisRanges::default()
+        };
+        let mild = Nemesis { faults: 30, kinds, ranges, ..chaos() };
+        for seed in 0..50 {
+            let faults = mild.generate(&two_sites(), seed);
+            validate(&faults, &two_sites(), 50_000).unwrap();
+            for fault in faults {
+                let length = fault.for_ms.unwrap();
+                let field_type = match fault.kind {
+                    FaultKind::Messages(Messages { chaos, .. }) => chaos.loss_ppm <= 10 && chaos.reorder_ppm == 0,
+                    FaultKind::Clock(Clock { offset_ms, drift_ppm, .. }) => {
+                        offset_ms == 0 && drift_ppm != 0 && drift_ppm.abs() <= 100
+                    }
+                    FaultKind::Pause { .. } => (8000..=9000).contains(&length),
+                    FaultKind::Latency(Latency { extra_ms, .. }) => (3..=4).contains(&extra_ms),
+                    FaultKind::Flapping(Flapping { down_ms, up_ms, .. }) => (down_ms, up_ms) == (7, 7),
+                    FaultKind::SlowDisk(SlowDisk { extra_ms, .. }) => extra_ms == 2,
+                    _ => false,
+                };
+                assert!(field_type, "{fault:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn restart_range_shortens_half_of_crashes_and_nothing_else() {
+        let original = Nemesis { kinds: vec![CRASH.to_owned(), PowerLoss::DESCRIPTOR.name.to_owned()], ..chaos() };
+        let ranges = NemesisRanges { restart_ms: Some([20, 600]), ..NemesisRanges::default() };
+        let nemesis = Nemesis { ranges, ..original.clone() };
+        let (mut short, mut long) = (0, 0);
+        for seed in 0..50 {
+            let faults = |nemesis: &Nemesis| nemesis.generate(&two_sites(), seed);
+            for (at, (before, now)) in faults(&original).into_iter().zip(faults(&nemesis)).enumerate() {
+                assert_eq!(Fault { for_ms: before.for_ms, ..now.clone() }, before);
+                let waits = matches!(&now.kind, FaultKind::PowerLoss(loss) if loss.at_operation.is_some());
+                let is_short = now.for_ms != before.for_ms;
+                assert!(!is_short || (at > 0 && !waits && (20..=600).contains(&now.for_ms.unwrap())), "{now}");
+                if at > 0 && !waits {
+                    *(if is_short { &mut short } else { &mut long }) += 1;
+                }
+            }
+        }
+        assert!(short * 3 > long && long * 3 > short, "{short} short, {long} long");
+    }
+}

@@ -1,0 +1,137 @@
+//! Seeded sampling of fault parameters, within the topology and the ranges of the nemesis.
+
+use super::ranges::NemesisRanges;
+use super::topology::{SiteHosts, Target, TargetRole, Topology};
+use rand::Rng;
+use rand::seq::SliceRandom;
+use schism_trace::HostId;
+use schism_trace::rng::{self, Stream};
+
+/// A seeded sampler for the targets and parameters of faults.
+pub struct FaultSampler<'a> {
+    stream: Stream,
+    topology: &'a Topology,
+    /// The ranges from which parameters are sampled.
+    pub ranges: &'a NemesisRanges,
+}
+
+impl<'a> FaultSampler<'a> {
+    /// Creates the main sampler of the nemesis for `seed`.
+    pub fn new(topology: &'a Topology, ranges: &'a NemesisRanges, seed: u64) -> FaultSampler<'a> {
+        FaultSampler::with_stream_name("nemesis", topology, ranges, seed)
+    }
+
+    /// Creates a sampler on the stream called `name`. Samplers with different names are independent.
+    pub fn with_stream_name(
+        name: &str,
+        topology: &'a Topology,
+        ranges: &'a NemesisRanges,
+        seed: u64,
+    ) -> FaultSampler<'a> {
+        FaultSampler { stream: rng::stream(seed, name), topology, ranges }
+    }
+
+    /// Samples uniformly from `from..=to`.
+    pub fn between(&mut self, from: u64, to: u64) -> u64 {
+        from + rng::scale_below(self.stream.next_u64(), to - from + 1)
+    }
+
+    /// Samples uniformly from an inclusive range.
+    pub fn within(&mut self, [min, max]: [u64; 2]) -> u64 {
+        self.between(min, max)
+    }
+
+    /// Samples uniformly from `-max..=max`.
+    pub(crate) fn symmetric(&mut self, max: u64) -> i64 {
+        self.between(0, 2 * max) as i64 - max as i64
+    }
+
+    /// Returns `true` with probability 1/`n`.
+    pub fn one_in(&mut self, n: u64) -> bool {
+        self.between(1, n) == 1
+    }
+
+    /// Shuffles a list.
+    pub fn shuffle<T>(&mut self, list: &mut [T]) {
+        list.shuffle(&mut self.stream);
+    }
+
+    fn target(&self, host: HostId) -> Target {
+        Target(self.topology.name(host).to_string())
+    }
+
+    /// Returns the `@leader` target.
+    pub fn leader() -> Target {
+        Target(TargetRole::Leader.name().to_string())
+    }
+
+    /// Returns all nodes in random order.
+    pub fn shuffled_nodes(&mut self) -> Vec<Target> {
+        let mut nodes: Vec<Target> = self.topology.node_ids().map(|node| self.target(node)).collect();
+        self.shuffle(&mut nodes);
+        nodes
+    }
+
+    /// Samples one node.
+    pub fn node(&mut self) -> Target {
+        self.shuffled_nodes().swap_remove(0)
+    }
+
+    /// Samples the leader, a follower or a named node. The leader is the most likely, because faults there are the most
+    /// disruptive.
+    pub fn node_or_role(&mut self) -> Target {
+        match self.between(1, 4) {
+            1 | 2 => FaultSampler::leader(),
+            3 => Target(TargetRole::Follower.name().to_string()),
+            _ => self.node(),
+        }
+    }
+
+    /// Samples two disjoint groups: either whole sites with their clients, or only nodes, so that clients can reach
+    /// both sides.
+    pub(crate) fn bipartition(&mut self) -> (Vec<Target>, Vec<Target>) {
+        let by_site = self.topology.sites.len() >= 2 && self.one_in(2);
+        let all = if by_site { self.sites() } else { self.shuffled_nodes() };
+        self.split(all)
+    }
+
+    /// Samples two disjoint groups of sites or nodes.
+    pub fn groups(&mut self) -> Vec<Vec<Target>> {
+        let (left, right) = self.bipartition();
+        vec![left, right]
+    }
+
+    /// Splits `all` into two non-empty groups.
+    ///
+    /// # Panics
+    /// May panic if `all` has fewer than two elements.
+    pub fn split(&mut self, mut all: Vec<Target>) -> (Vec<Target>, Vec<Target>) {
+        let left = self.between(1, all.len() as u64 - 1) as usize;
+        let right = all.split_off(left);
+        (sorted(all), sorted(right))
+    }
+
+    /// Samples two distinct nodes or two distinct sites.
+    ///
+    /// # Panics
+    /// Panics if the topology has fewer than two nodes.
+    pub fn link_endpoints(&mut self) -> (Vec<Target>, Vec<Target>) {
+        let mut all =
+            if self.topology.sites.len() >= 2 && self.one_in(2) { self.sites() } else { self.shuffled_nodes() };
+        let b = all.swap_remove(1);
+        (vec![all.swap_remove(0)], vec![b])
+    }
+
+    fn sites(&mut self) -> Vec<Target> {
+        let sites: &[SiteHosts] = &self.topology.sites;
+        let mut names: Vec<Target> = sites.iter().map(|site| Target(site.name.clone())).collect();
+        self.shuffle(&mut names);
+        names
+    }
+}
+
+/// Sorts targets for readability. Order is significant only in a ring.
+pub fn sorted(mut targets: Vec<Target>) -> Vec<Target> {
+    targets.sort();
+    targets
+}

@@ -1,0 +1,72 @@
+//! A node's data directory: a simulated file system for code that uses ordinary files.
+//!
+//! Available only on Linux, with the `files` feature.
+
+#[cfg(all(feature = "files", target_os = "linux"))]
+mod mounted;
+
+#[cfg(not(all(feature = "files", target_os = "linux")))]
+use absent as here;
+#[cfg(all(feature = "files", target_os = "linux"))]
+use mounted as here;
+
+pub(super) use here::DataDir;
+pub use here::{diagnostics, init_run};
+
+/// The error message for a test that requests a data directory while its runs share one process.
+pub const NEEDS_PROCESS_ISOLATION: &str =
+    "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
+
+/// Problems with the data directories of a run.
+#[derive(Debug, Clone, Default)]
+pub struct DataDirDiagnostics {
+    /// The reason why a requested data directory is unavailable.
+    pub unavailable_reason: Option<String>,
+    /// The names of other threads that accessed the data directories.
+    pub foreign_threads: Vec<String>,
+}
+
+#[cfg(not(all(feature = "files", target_os = "linux")))]
+mod absent {
+    use super::DataDirDiagnostics;
+    use crate::host::fabric::Fabric;
+    use schism_trace::HostId;
+    use std::path::PathBuf;
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    /// A stub for builds without data directories.
+    pub(crate) struct DataDir;
+
+    impl DataDir {
+        pub(crate) fn new(_host: HostId, _fabric: Arc<Fabric>) -> DataDir {
+            DataDir
+        }
+
+        pub(crate) fn begin_step(&self, _now: Duration) {}
+
+        pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
+            (Duration::ZERO, None)
+        }
+
+        pub(crate) fn is_dirty(&self) -> bool {
+            false
+        }
+
+        pub(crate) fn power_off(&self) -> u32 {
+            0
+        }
+
+        pub(crate) fn detach(&self) {}
+
+        pub(crate) fn power_on(&self) {}
+    }
+
+    /// Does nothing, because this build has no data directories.
+    pub fn init_run(_root: Option<PathBuf>) {}
+
+    /// Returns empty diagnostics, because this build has no data directories.
+    pub fn diagnostics() -> DataDirDiagnostics {
+        DataDirDiagnostics::default()
+    }
+}

@@ -1,0 +1,36 @@
+//! The bound datagram ports of a run and their receive queues.
+
+use super::network::MessageMeta;
+use schism_trace::HostId;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
+
+/// The datagram sockets of a run.
+#[derive(Default)]
+pub(super) struct DatagramTable(pub Mutex<Ports>);
+
+/// Port allocations, by host.
+#[derive(Default)]
+pub(super) struct Ports {
+    pub bound: BTreeMap<(HostId, u16), Arc<Mailbox>>,
+    /// The next ephemeral port to try on each host.
+    pub next: BTreeMap<HostId, u16>,
+}
+
+/// The receive queue of a port.
+#[derive(Default)]
+pub(super) struct Mailbox {
+    /// The datagrams in order of arrival.
+    pub arrived: Mutex<VecDeque<(MessageMeta, Datagram)>>,
+    pub changed: Notify,
+}
+
+/// A received datagram.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Datagram {
+    /// The sender's host and port.
+    pub from: (HostId, u16),
+    /// The payload.
+    pub bytes: Vec<u8>,
+}

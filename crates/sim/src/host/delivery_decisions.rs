@@ -1,0 +1,57 @@
+//! Assignment of keys to messages, and the delivery decision for each key.
+
+use crate::fault::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
+use crate::fault::model::MessageChaos;
+use schism_trace::{HostId, MessageKind};
+use std::collections::BTreeMap;
+
+/// The source of delivery decisions for a run, which also records the resulting message faults.
+pub(crate) struct DeliveryDecider {
+    seed: u64,
+    /// Explicit decisions, which replace the hashed ones.
+    explicit: Option<BTreeMap<MessageKey, DeliveryDecision>>,
+    /// The number of messages so far, by directed link and kind.
+    counts: BTreeMap<(HostId, HostId, MessageKind), u64>,
+    message_faults: Vec<MessageFault>,
+}
+
+impl DeliveryDecider {
+    /// Creates a decider that uses `message_faults` if given, and hashes of `seed` otherwise.
+    pub(crate) fn new(seed: u64, message_faults: Option<Vec<MessageFault>>) -> DeliveryDecider {
+        let explicit = message_faults.map(|message_faults| {
+            let mut decisions: BTreeMap<MessageKey, DeliveryDecision> = BTreeMap::new();
+            for message_fault in &message_faults {
+                let decision = decisions.entry(message_fault.key).or_default();
+                *decision = decision.with_fault(message_fault);
+            }
+            decisions
+        });
+        DeliveryDecider { seed, explicit, counts: BTreeMap::new(), message_faults: Vec::new() }
+    }
+
+    /// Returns the key of the next message of `kind` on a link. The number is `n` on client links and a counter
+    /// otherwise.
+    pub(crate) fn next_key(&mut self, from: HostId, to: HostId, kind: MessageKind, n: Option<u64>) -> MessageKey {
+        let n = n.unwrap_or_else(|| {
+            let count = self.counts.entry((from, to, kind)).or_insert(0);
+            *count += 1;
+            *count - 1
+        });
+        MessageKey { from, to, kind, n }
+    }
+
+    /// Returns the delivery decision and the jitter, in nanoseconds, for a message.
+    pub(crate) fn decide(&mut self, key: MessageKey, chaos: &MessageChaos) -> (DeliveryDecision, u64) {
+        let decision = match &self.explicit {
+            Some(decisions) => decisions.get(&key).copied().unwrap_or_default(),
+            None => chaos.decide(self.seed, &key),
+        };
+        self.message_faults.extend(decision.message_faults(key));
+        (decision, chaos.jitter_ns(self.seed, &key))
+    }
+
+    /// Takes the message faults applied so far, in the order in which they were decided.
+    pub(crate) fn take_message_faults(&mut self) -> Vec<MessageFault> {
+        std::mem::take(&mut self.message_faults)
+    }
+}

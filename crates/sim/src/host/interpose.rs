@@ -1,0 +1,43 @@
+//! Overrides for the operating system's clocks and entropy.
+//!
+//! With the `interpose` feature, the simulation answers these calls on the run's thread. Without it, the functions here
+//! do nothing.
+
+#[cfg(feature = "interpose")]
+pub use schism_interpose::{
+    InterposeGuard, disable_aslr, is_simulated, set_time, simulate, spawned_thread_count, start_time,
+    without_interposition,
+};
+
+#[cfg(not(feature = "interpose"))]
+mod absent {
+    use std::time::Duration;
+
+    /// A stub for the interposition guard, which cannot be constructed in this build.
+    #[derive(Debug)]
+    pub enum InterposeGuard {}
+
+    /// Returns `None`, because interposition is disabled in this build.
+    pub fn simulate(_seed: u64) -> Option<InterposeGuard> {
+        None
+    }
+
+    /// Does nothing, because interposition is disabled in this build.
+    pub fn set_time(_elapsed: Duration, _ahead_ns: i64) {}
+
+    /// Returns `false`, because interposition is disabled in this build.
+    pub fn is_simulated() -> bool {
+        false
+    }
+
+    /// Returns 0, because threads are not tracked in this build.
+    pub fn spawned_thread_count() -> u32 {
+        0
+    }
+
+    /// Does nothing, because interposition is disabled in this build.
+    pub fn disable_aslr() {}
+}
+
+#[cfg(not(feature = "interpose"))]
+pub use absent::{InterposeGuard, disable_aslr, is_simulated, set_time, simulate, spawned_thread_count};

@@ -1,0 +1,77 @@
+//! Faults that test code starts and ends directly, instead of through a schedule.
+//!
+//! Link faults take effect immediately, including for messages sent later at the same instant. The simulator applies
+//! process faults at the end of its current step. It receives every [`Change`](super::processes::ProcessStateChange),
+//! so a process that is crashed and restarted at the same instant goes through both transitions.
+
+use super::fabric::Fabric;
+use crate::fault::model::{Fault, FaultKind};
+use crate::fault::state::ProcessState;
+use crate::fault::topology::TargetRole;
+use crate::fault::validate::ScheduleError;
+use schism_trace::{EventKind, HostId};
+
+impl Fabric {
+    /// Starts a fault that lasts until [`Fabric::end_fault`] is called, and returns its index in the schedule.
+    ///
+    /// # Errors
+    /// Returns an error if the fault is invalid for this topology.
+    pub fn inject_fault(&self, kind: FaultKind) -> Result<u32, ScheduleError> {
+        let fault = Fault { at_ms: self.now_ms(), for_ms: None, when: None, kind };
+        let (fault, role) = self.with_active(|active| {
+            let fault = active.add(fault)?;
+            Ok((fault, active.role(fault)))
+        })?;
+        let resolved = role.and_then(|role| self.role_holder(role));
+        self.recorder().record(HostId::WORLD, EventKind::FaultBegin { fault, resolved });
+        self.change(|fabric| fabric.with_active(|active| active.start(fault, resolved)));
+        Ok(fault)
+    }
+
+    /// Ends a fault. Does nothing if the fault is not active.
+    pub fn end_fault(&self, fault: u32) {
+        if self.with_active(|active| active.faults().any(|active| active == fault)) {
+            self.recorder().record(HostId::WORLD, EventKind::FaultEnd { fault });
+            let now_ms = self.now_ms();
+            self.change(|fabric| fabric.with_active(|active| active.end_at(fault, now_ms)));
+        }
+    }
+
+    /// Takes the links of a flapping fault down or up.
+    pub fn flap(&self, fault: u32, is_down: bool) {
+        self.change(|fabric| fabric.with_active(|active| active.flap(fault, is_down)));
+    }
+
+    /// Returns the host that currently holds `role`. The follower is the running non-leader node with the lowest ID.
+    pub fn role_holder(&self, role: TargetRole) -> Option<HostId> {
+        let leader = self.recorder().leader();
+        match role {
+            TargetRole::Leader => leader,
+            // `@there` is replaced by a node name before a triggered fault starts.
+            TargetRole::There => None,
+            TargetRole::Follower => {
+                let mut nodes = self.with_active(|active| active.topology().node_ids());
+                nodes.find(|node| Some(*node) != leader && !self.is_down(*node))
+            }
+        }
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.recorder().now_ns() / 1_000_000
+    }
+
+    fn change(&self, change: impl FnOnce(&Fabric)) {
+        let states = || -> Vec<ProcessState> {
+            self.with_active(|active| {
+                (0..active.topology().host_count() as u16).map(|host| active.process(HostId(host))).collect()
+            })
+        };
+        let before = states();
+        change(self);
+        self.apply_fault_state();
+        let after = states();
+        if before != after {
+            self.processes().push_change([before, after]);
+        }
+    }
+}

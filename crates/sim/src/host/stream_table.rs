@@ -1,0 +1,63 @@
+//! The shared state of byte streams: one pipe per direction, and the backlog of each listener.
+
+use super::link::ConnectionId;
+use super::network::MessageMeta;
+use schism_trace::HostId;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::task::Waker;
+
+/// A port of a host.
+pub(super) type Port = (HostId, u16);
+
+/// The stream listeners of a run.
+#[derive(Default)]
+pub(super) struct StreamTable {
+    pub listeners: Mutex<BTreeMap<Port, Arc<Mutex<Backlog>>>>,
+}
+
+/// The connections that are waiting to be accepted on a port.
+#[derive(Default)]
+pub(super) struct Backlog {
+    pub waiting: VecDeque<PendingConnection>,
+    /// Whether the port accepts connections only from its own host.
+    pub is_local: bool,
+    pub acceptor: Option<Waker>,
+}
+
+/// A connection that is waiting to be accepted.
+pub(super) struct PendingConnection {
+    /// The time at which the handshake completes.
+    pub ready_ns: u64,
+    pub caller: HostId,
+    pub connection_id: ConnectionId,
+    /// The pipes from and to the caller.
+    pub incoming: Arc<Mutex<Pipe>>,
+    pub outgoing: Arc<Mutex<Pipe>>,
+}
+
+/// One direction of a connection.
+#[derive(Default)]
+pub(super) struct Pipe {
+    /// The numbers of segments sent and fully read.
+    pub sent: u64,
+    pub read: u64,
+    /// Unread segments, by sequence number. A segment that arrives early waits for its predecessors.
+    pub arrived: BTreeMap<u64, ReceivedSegment>,
+    /// The number of bytes written but not yet read.
+    pub unread: usize,
+    pub reader: Option<Waker>,
+    pub writer: Option<Waker>,
+    /// The time at which the writer learns that the reader is gone.
+    pub reset_ns: Option<u64>,
+}
+
+/// A received segment. An empty segment marks the end of the stream.
+pub(super) struct ReceivedSegment {
+    pub bytes: Vec<u8>,
+    /// The number of bytes already read.
+    pub read: usize,
+    pub meta: MessageMeta,
+    /// Whether the delivery event has been recorded.
+    pub is_delivered: bool,
+}

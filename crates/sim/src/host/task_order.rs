@@ -1,0 +1,39 @@
+//! Seeded reordering of tasks that are ready at the same instant.
+//!
+//! tokio polls ready tasks in FIFO order, so no seed would expose a race within a node. Here, a woken task sometimes
+//! yields to the others first. This applies only to nodes of the user's service, because runs of the built-in systems
+//! are compared across versions.
+
+use std::task::Context;
+
+/// A woken task yields with a probability of one in this number.
+const YIELD_ONE_IN: u64 = 4;
+/// A task yields 2^k times, with k below this bound, because a competing task may need several polls.
+const YIELD_EXPONENT_BOUND: u64 = 6;
+
+/// The number of times that a task must still yield before it runs, or `None` if not yet decided.
+#[derive(Debug, Default)]
+pub(crate) struct RandomYield(Option<u32>);
+
+impl RandomYield {
+    /// Returns whether the task must yield, in which case it has been woken again. Call this before each poll and
+    /// return `Pending` if it is true. `sample` returns a random number, or `None` to keep tokio's order.
+    pub(crate) fn should_yield(&mut self, sample: impl FnOnce() -> Option<u64>, context: &Context<'_>) -> bool {
+        if self.0.is_none() {
+            let Some(random) = sample() else { return false };
+            self.0 = Some(if random.is_multiple_of(YIELD_ONE_IN) {
+                1 << (random / YIELD_ONE_IN % YIELD_EXPONENT_BOUND)
+            } else {
+                0
+            });
+        }
+        match self.0.take() {
+            None | Some(0) => false,
+            Some(left) => {
+                self.0 = Some(left - 1);
+                context.waker().wake_by_ref();
+                true
+            }
+        }
+    }
+}

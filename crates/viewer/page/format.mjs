@@ -1,0 +1,76 @@
+// Formats events, operations and times as text. Event templates come from Rust and are embedded in the page.
+import { requestIdOf } from "./decode.mjs";
+
+/** Formats milliseconds as seconds, for example `4.210 s`. */
+export const formatSeconds = (t) => `${(t / 1000).toFixed(3)} s`;
+
+/** Formats an operation, for example `put k0=341`, `cas k3 absent->7` or, for a purchase, `seat 14C: Ana`. */
+export function formatOperation({ op, seat, buyer, value, expected }) {
+  if (buyer) return `seat ${seat}: ${buyer}`;
+  if (op === "get") return `get ${seat}`;
+  if (op === "put") return `put ${seat}=${value}`;
+  if (op === "delete") return `delete ${seat}`;
+  return `cas ${seat} ${expected ?? "absent"}->${value}`;
+}
+
+/** Formats the result of an operation, for example `done at n4` or `read 7 at n1`. */
+export function formatResult(run, { status, result, found, by, buyer }) {
+  if (status === "fail") return "failed: it did not take effect";
+  if (status === "info") return "unknown: it may or may not take effect";
+  const at = by === null ? "" : ` at ${run.name(by)}`;
+  if (buyer && result !== "value") return result === "swapped" ? `sold${at}` : `already sold to ${run.buyerOf(found)}`;
+  if (result === "value") return `read ${run.buyerOf(found) ?? "nothing"}${at}`;
+  if (result === "unmatched") return `did not match${at}`;
+  if (result === "mismatch") return `did not match, found ${found ?? "nothing"}${at}`;
+  return `${result}${at}`;
+}
+
+/** Formats a bit set of nodes. */
+const formatNodeSet = (bits) => Array.from({ length: 53 }, (_, i) => i).filter((i) => Math.floor(bits / 2 ** i) % 2).map((i) => `n${i}`).join(", ");
+
+/** Formatters for the `{field:format}` placeholders of event templates. */
+const FIELD_FORMATTERS = {
+  host: (host, run) => run.name(host),
+  nodes: formatNodeSet,
+  seconds: (ns) => formatSeconds(ns / 1e6),
+  hash: String,
+  operation: (id, run) => formatOperationById(run, id),
+  fault: (index, run) => `fault ${index}${run.faults[index] ? ` (${run.faults[index].name})` : ""}`,
+};
+
+function formatOperationById(run, id) {
+  const operation = run.byId.get(id);
+  return operation ? `#${id} ${formatOperation(operation)}` : `#${id}`;
+}
+
+function formatCommand(run, i, path) {
+  const requestId = requestIdOf(run.events, i, path);
+  const operation = run.byRequestId.get(requestId);
+  if (operation) return formatOperationById(run, operation.id);
+  const key = run.events.field(i, "key");
+  return key === null ? requestId : `${requestId} on ${run.seat(key)}`;
+}
+
+/** Formats event `i` of a run, without its time. */
+export function formatEvent(run, i) {
+  const { events } = run;
+  const text = events.template(i).replaceAll(/\{([\w.]+)(?::(\w+))?\}/g, (_, path, format) => {
+    if (format === "command") return formatCommand(run, i, path);
+    // Some systems have their own labels for messages and roles.
+    const label = path === "class" || path === "role" ? events.field(i, "label") : null;
+    const value = label ?? events.field(i, path);
+    return format ? FIELD_FORMATTERS[format](value, run) : value;
+  });
+  return `${run.name(events.host[i])} ${text}`;
+}
+
+/** Formats the identifier of a check for display. */
+export const formatCheckName = (check) => check.replaceAll("_", " ");
+
+/** Formats a number followed by a noun, adding `s` for the plural. */
+export const formatCount = (number, noun) => `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
+
+/** Joins items as an English list, for example `n1, n4 and n5`. */
+export function formatList(items) {
+  return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
+}

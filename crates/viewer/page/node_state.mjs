@@ -1,0 +1,161 @@
+// Reconstructs the state of every node at a given time by replaying the events of a run.
+import { requestIdOf } from "./decode.mjs";
+
+/**
+ * Returns the commands of a run's log in the order in which they were applied, with the effect of each on the store.
+ */
+export function collectCommands(run) {
+  const { byRequestId } = run;
+  const log = appliedLog(run.events);
+  const effects = new Map(); // request ID -> { key, value }, or undefined if the command has no effect
+  const store = new Map();
+  const order = [...log.keys()].sort((a, b) => a - b);
+  const states = []; // the command at each applied index
+  for (const index of order) {
+    const requestId = log.get(index);
+    const operation = byRequestId.get(requestId);
+    if (operation && !effects.has(requestId)) {
+      const effect = writeEffectOf(operation, store.get(operation.key) ?? null);
+      effects.set(requestId, effect);
+      if (effect) put(store, effect);
+    }
+    states.push({ index, requestId });
+  }
+  return { effects, states, hasLog: order.length > 0, hasCommands: states.some(({ requestId }) => requestId !== null), operations: byRequestId };
+}
+
+/** Maps each log index to the request ID that was first applied there, or to null if the entry has no command. */
+function appliedLog(events) {
+  const log = new Map();
+  for (let i = 0; i < events.count; i++) {
+    if (events.name(i) !== "apply_entry") continue;
+    const index = events.field(i, "at.index");
+    if (!log.has(index)) log.set(index, requestIdOf(events, i, "command"));
+  }
+  return log;
+}
+
+/** Returns the write that an operation performs if its key holds `found`, or undefined if it writes nothing. */
+export function writeEffectOf({ op, key, value, expected }, found) {
+  if (op === "put") return { key, value };
+  if (op === "delete") return { key, value: null };
+  if (op === "cas" && found === expected) return { key, value };
+  return undefined;
+}
+
+function put(store, { key, value }) {
+  if (value === null) store.delete(key);
+  else store.set(key, value);
+}
+
+/** Returns the contents of the store after applying the log up to and including index `upto`. */
+function storeUpTo(commands, upto) {
+  const store = new Map();
+  const seen = new Set();
+  for (const { index, requestId } of commands.states) {
+    if (index > upto) break;
+    const effect = commands.effects.get(requestId);
+    if (effect && !seen.has(requestId)) put(store, effect);
+    seen.add(requestId);
+  }
+  return store;
+}
+
+function initialNodeState(node) {
+  return {
+    node, up: false, paused: false, roles: new Map(), vote: null, log: [], purged: 0, committed: null, applied: null,
+    store: new Map(), synced: null, lost: null, leader: null,
+  };
+}
+
+/**
+ * A cursor over the events of a run that tracks node states. Seeking forwards is incremental; seeking backwards
+ * restarts.
+ */
+export class StateReplay {
+  constructor(run) {
+    this.run = run;
+    this.commands = collectCommands(run);
+    this.rewind();
+  }
+
+  rewind() {
+    this.next = 0;
+    this.states = new Map(this.run.nodes.map((node) => [node, initialNodeState(node)]));
+  }
+
+  /** Returns the states of all nodes after the events up to time `t`, stopping before event index `until`. */
+  at(t, until = Infinity) {
+    const { events } = this.run;
+    const isBehind = this.next > 0 && (events.t[this.next - 1] > t || this.next > until);
+    if (isBehind) this.rewind();
+    while (this.next < events.count && events.t[this.next] <= t && this.next < until) this.step(this.next++);
+    return this.states;
+  }
+
+  step(i) {
+    const { events } = this.run;
+    const state = this.states.get(events.host[i]);
+    const change = state && TRANSITIONS[events.name(i)];
+    if (change) change(state, (name) => events.field(i, name), this.commands, events, i);
+  }
+}
+
+function setRole(state, field) {
+  const shard = field("scope.shard");
+  const [role, term] = [field("role"), field("term")];
+  state.roles.set(shard === null ? "all" : String(shard), { role, label: field("label"), term });
+  if (shard === null && role === "primary") state.leader = state.node;
+  if (shard === null && role === "candidate") state.leader = null;
+}
+
+/** State transitions by event kind. Other kinds do not change a node's state. */
+const TRANSITIONS = {
+  start: (state) => Object.assign(state, { up: true, paused: false }),
+  crash: (state) => {
+    Object.assign(state, { up: false, paused: false, committed: null, leader: null });
+    state.roles.clear();
+  },
+  power_off: (state, field) => (state.lost = field("lost")),
+  pause: (state) => (state.paused = true),
+  resume: (state) => (state.paused = false),
+  role: setRole,
+  vote: (state, field) => {
+    state.vote = { term: field("term"), candidate: field("candidate"), committed: field("committed") === 1 };
+    state.leader = state.vote.committed ? state.vote.candidate : null;
+  },
+  append: (state, field, commands, events, i) => {
+    const index = field("at.index");
+    state.log.length = Math.max(state.log.length, index);
+    state.log[index] = { term: field("at.term"), leader: field("at.leader"), requestId: requestIdOf(events, i, "command") };
+  },
+  truncate: (state, field) => (state.log.length = Math.min(state.log.length, field("from"))),
+  purge: (state, field) => (state.purged = Math.max(state.purged, field("upto.index"))),
+  commit: (state, field) => (state.committed = field("upto.index")),
+  apply_entry: (state, field) => (state.applied = field("at.index")),
+  sync: (state, field, commands, events, i) => (state.synced = events.t[i]),
+  found_log: (state, field) => {
+    const last = field("last.index");
+    if (last !== null) state.log.length = Math.min(state.log.length, last + 1);
+  },
+  restored: (state, field, commands) => {
+    state.applied = field("upto.index");
+    if (state.applied !== null) state.store = storeUpTo(commands, state.applied);
+    else if (commands.hasLog) state.store = new Map();
+  },
+  snapshot_installed: (state, field, commands) => {
+    state.applied = field("upto.index");
+    if (state.applied !== null) state.store = storeUpTo(commands, state.applied);
+  },
+  apply: (state, field, commands, events, i) => {
+    const requestId = requestIdOf(events, i, "tag");
+    // Dual-primary reports only writes that took effect, whereas a log also holds commands that did not.
+    const effect = commands.hasLog ? commands.effects.get(requestId) : writeOf(commands.operations.get(requestId));
+    if (effect) put(state.store, effect);
+  },
+};
+
+function writeOf(operation) {
+  if (!operation || operation.op === "get") return undefined;
+  return { key: operation.key, value: operation.op === "delete" ? null : operation.value };
+}

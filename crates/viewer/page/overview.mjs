@@ -1,0 +1,114 @@
+// The overview at the top of a page: a headline, and a captioned ring diagram for each run. It follows a view's time.
+import { buildElement } from "./inspector.mjs";
+import { indexMessages } from "./messages.mjs";
+import { animationTimingAt, findHighlights, playbackSpeedAt } from "./playback_speed.mjs";
+import { paintRing, readRingTheme } from "./ring_painter.mjs";
+import { hitTestRing, layoutRing, nodePairs } from "./ring_layout.mjs";
+import { assignFeaturedSale } from "./seat_sale.mjs";
+import { describeSaleRule, indexScene, sceneAt, summarizeRuns, systemTitle } from "./ring_scene.mjs";
+
+/** Adds the indexes that the ring diagram needs to a run, and returns the run. */
+export function withRingIndexes(run) {
+  run.messageIndex ??= indexMessages(run.messages);
+  run.scene ??= indexScene(run);
+  return run;
+}
+
+/**
+ * Renders the overview of `runs` into `container`.
+ *
+ * `view` supplies the time `t` and, for a fixed playback speed, `speed`. `onSelect(run, target, position)`, if given,
+ * is called when the user selects a node, link or customer. `seat` is the key of the seat to feature. `heading` is the
+ * headline element, which receives a summary of the runs if it is empty.
+ */
+export function createOverview(container, { title, runs, view, seat, onSelect = null, heading = buildElement("p") }) {
+  const featured = assignFeaturedSale(runs, seat);
+  const highlights = findHighlights(runs, featured);
+  const rings = runs.map((run) => createRing(run, view, highlights, onSelect));
+  heading.classList.add("headline");
+  if (!heading.hasChildNodes()) heading.textContent = summarizeRuns(title, runs);
+  container.replaceChildren(
+    heading,
+    buildElement("div", { class: `rings n${Math.min(runs.length, 4)}` }, rings.map(({ container: figure }) => figure)),
+  );
+  let isScheduled = false;
+  const paint = () => {
+    isScheduled = false;
+    rings.forEach((ring) => ring.paint());
+  };
+  const invalidate = () => {
+    if (!isScheduled) requestAnimationFrame(paint);
+    isScheduled = true;
+  };
+  const fit = () => {
+    rings.forEach((ring) => ring.fit());
+    paint();
+  };
+  // The rings gain room when the question above them is answered.
+  new ResizeObserver(fit).observe(container.lastChild);
+  return { highlights, endTime: featured?.until ?? Infinity, invalidate, fit };
+}
+
+function createRing(run, view, highlights, onSelect) {
+  const canvas = buildElement("canvas", { role: "img", "aria-label": `${systemTitle(run)}: nodes on a ring, and the messages between them. The caption below describes the current state.` });
+  const caption = buildElement("p", { class: "caption" });
+  const hotspots = buildElement("div", { class: "spots" });
+  const figure = buildElement("figure", { class: "ring", "data-system": run.system },
+    buildElement("figcaption", {}, systemTitle(run), " ", buildElement("small", {}, describeSaleRule(run))), buildElement("div", { class: "ground" }, canvas, hotspots), caption);
+  const context = canvas.getContext("2d");
+  let [ring, colours] = [null, null];
+  const fit = () => {
+    const box = canvas.parentElement;
+    const [width, height] = [Math.max(120, box.clientWidth), Math.max(120, box.clientHeight)];
+    const ratio = devicePixelRatio || 1;
+    Object.assign(canvas, { width: Math.round(width * ratio), height: Math.round(height * ratio) });
+    context.setTransform(ratio, 0, 0, ratio, 0, 0);
+    ring = layoutRing(run, width, height);
+    colours = readRingTheme(figure);
+    if (onSelect) placeHotspots(hotspots, run, ring, onSelect);
+  };
+  const paint = () => {
+    if (!ring) return;
+    const timing = { ...animationTimingAt(view.speed ?? playbackSpeedAt(highlights, view.t)), all: view.routine };
+    const scene = sceneAt(run, view.t, timing.receiptMs);
+    paintRing(context, scene, ring, timing, colours);
+    if (caption.textContent !== scene.caption) caption.textContent = scene.caption;
+    if (caption.dataset.tone !== scene.tone) caption.dataset.tone = scene.tone;
+  };
+  if (onSelect) {
+    const targetAt = (event) => {
+      const box = canvas.getBoundingClientRect();
+      return hitTestRing(run, ring, event.clientX - box.left, event.clientY - box.top);
+    };
+    canvas.addEventListener("pointermove", (event) => (canvas.style.cursor = targetAt(event) ? "pointer" : ""));
+    canvas.addEventListener("click", (event) => {
+      const target = targetAt(event);
+      if (target) onSelect(run, target, { x: event.clientX, y: event.clientY });
+    });
+  }
+  return { container: figure, fit, paint };
+}
+
+/** Places a button on every node, link and customer, for keyboard access. */
+function placeHotspots(hotspots, run, ring, onSelect) {
+  const title = systemTitle(run);
+  const hotspot = (label, target, x, y, size) => {
+    const button = buildElement("button", { type: "button", "aria-label": `${title}: ${label}`, title: label });
+    Object.assign(button.style, { left: `${x - size / 2}px`, top: `${y - size / 2}px`, width: `${size}px`, height: `${size}px` });
+    button.addEventListener("click", () => {
+      const box = button.getBoundingClientRect();
+      onSelect(run, target, { x: box.left + size / 2, y: box.bottom });
+    });
+    return button;
+  };
+  const nodes = run.nodes.map((node) => {
+    const { x, y } = ring.positions.get(node);
+    return hotspot(`node ${run.name(node)}`, { node }, x, y, ring.unit * 2.2);
+  });
+  const links = nodePairs(run).map((link) => {
+    const [a, b] = link.map((end) => ring.positions.get(end));
+    return hotspot(`link ${link.map(run.name).join(" \u2013 ")}`, { link }, (a.x + b.x) / 2, (a.y + b.y) / 2, Math.min(24, ring.unit));
+  });
+  const clients = run.scene.featured ? [...ring.clients].map(([client, { x, y }]) => hotspot(`${run.clientName(client)} wants a seat`, { client }, x, y, ring.unit * 1.6)) : [];
+  hotspots.replaceChildren(...nodes, ...links, ...clients);
+}

@@ -1,0 +1,72 @@
+// Playback: advances the time of a view on every animation frame, at a fixed or an automatic speed.
+import { playbackSpeedAt, playbackStartTime } from "./playback_speed.mjs";
+
+/** Maximum real time in ms credited to one frame, so that a late frame does not cause a jump. */
+const MAX_FRAME_MS = 50;
+/** With reduced motion, playback shows each still for this many real ms and advances by at most `STILL_STEP_MS`. */
+const STILL_DURATION_MS = 1500;
+const STILL_STEP_MS = 1000;
+
+/** Returns whether the user allows animation (`prefers-reduced-motion` is not set). */
+export const isMotionAllowed = () => !matchMedia("(prefers-reduced-motion: reduce)").matches;
+
+/**
+ * Playback controller for a view. Playback slows at `highlights` and stops at `endTime`; starting it there rewinds.
+ * `onToggle()` is called whenever playback starts or stops.
+ */
+export class Player {
+  constructor(view, { highlights, endTime }, onToggle) {
+    Object.assign(this, { view, highlights, endTime, onToggle, last: null });
+  }
+
+  get playing() {
+    return this.last !== null;
+  }
+
+  start() {
+    if (this.playing) return;
+    if (this.view.t === this.endTime) this.view.go(playbackStartTime(this.highlights));
+    else if (this.view.t >= this.view.end) this.view.go(this.view.from);
+    this.last = performance.now();
+    this.view.set({ playing: true });
+    this.onToggle();
+    requestAnimationFrame((now) => this.frame(now));
+  }
+
+  stop() {
+    if (!this.playing) return;
+    this.last = null;
+    this.view.set({ playing: false });
+    this.onToggle();
+  }
+
+  toggle() {
+    if (this.playing) this.stop();
+    else this.start();
+  }
+
+  frame(now) {
+    if (!this.playing) return;
+    const before = this.view.t;
+    if (isMotionAllowed()) this.move(Math.min(MAX_FRAME_MS, Math.max(0, now - this.last)), now);
+    else if (now - this.last >= STILL_DURATION_MS) this.skip(now);
+    const hasReachedEnd = before < this.endTime && this.view.t >= this.endTime;
+    if (hasReachedEnd) this.view.go(this.endTime);
+    if (hasReachedEnd || this.view.t >= this.view.end) this.stop();
+    else requestAnimationFrame((next) => this.frame(next));
+  }
+
+  move(elapsed, now) {
+    const { view } = this;
+    view.go(view.t + elapsed * (view.speed ?? playbackSpeedAt(this.highlights, view.t)));
+    this.last = now;
+  }
+
+  /** Advances to the next still, at most to just after the next highlight, where its effect is visible. */
+  skip(now) {
+    const { view, highlights } = this;
+    const next = highlights.find(({ at }) => at >= view.t)?.at ?? Infinity;
+    view.go(Math.min(view.t + STILL_STEP_MS, next + STILL_STEP_MS / 10));
+    this.last = now;
+  }
+}

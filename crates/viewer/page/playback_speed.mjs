@@ -1,0 +1,80 @@
+// Automatic playback speed: fast in general, and slow around highlights such as faults and leader changes.
+import { lowerBound } from "./decode.mjs";
+import { isShownOnRing } from "./ring_scene.mjs";
+
+/** Playback speed, in simulated time per unit of real time, during a highlight. */
+const HIGHLIGHT_SPEED = 1 / 20;
+const MAX_SPEED = 1.2;
+/** Timing of a sale: target duration and final hold in real ms, and the minimum speed. */
+const SALE_TIMING = { durationMs: 3800, holdMs: 1200, minSpeed: 1 / 60 };
+/** Speed of the slow-motion mode, at which a message between two data centres takes about half a second. */
+export const SLOW_MOTION_SPEED = 1 / 50;
+/** Increase in speed per simulated ms of distance from a highlight. */
+const SPEED_RAMP = 1 / 250;
+/** Extent of a highlight before and after its event, in simulated ms. */
+const HIGHLIGHT_MARGIN_MS = { before: 15, after: 70 };
+/** Maximum number of highlights, which keeps playback under about a minute. */
+const MAX_HIGHLIGHTS = 6;
+/** Durations in real ms: the minimum flight of a message, a transition, and the display of a receipt. */
+const ANIMATION_TIMING = { flightMs: 200, fadeMs: 420, receiptMs: 1100 };
+
+const highlightAt = (at) => ({ at, from: at - HIGHLIGHT_MARGIN_MS.before, until: at + HIGHLIGHT_MARGIN_MS.after, speed: HIGHLIGHT_SPEED });
+
+function saleHighlight({ from, until }) {
+  const speed = Math.max(SALE_TIMING.minSpeed, Math.min(HIGHLIGHT_SPEED, (until - from) / SALE_TIMING.durationMs));
+  return { at: from, from: from - HIGHLIGHT_MARGIN_MS.before, until: until + SALE_TIMING.holdMs * speed, speed };
+}
+
+/**
+ * Returns the highlights in time order: the start and end of faults, split-brain, conflicting receipts and leader
+ * changes. For a featured sale, each purchase is a highlight.
+ */
+export function findHighlights(runs, featured = null) {
+  const faults = runs[0]?.faults ?? [];
+  const overlaps = runs.map((run) => (run.outcome.conflicting_acks ? run.overlaps[0]?.from : undefined));
+  const end = Math.max(0, ...runs.map((run) => run.end));
+  if (featured) {
+    const edges = [...faults.map(({ from }) => from), ...overlaps].filter((t) => t !== undefined);
+    return [...featured.intervals.map(saleHighlight), ...edges.map(highlightAt)].filter(({ at }) => at < featured.until).sort((a, b) => a.at - b.at);
+  }
+  const first = faults.reduce((best, fault) => (best && best.from <= fault.from ? best : fault), null);
+  const found = runs.flatMap((run) => {
+    const elected = first && run.roles.find(({ role, scope, from }) => role === "primary" && scope === "all" && from > first.from);
+    return [run.scene.conflicts[0]?.at, elected?.from];
+  });
+  const edges = [...faults].sort((a, b) => a.from - b.from).slice(0, 3).flatMap(({ from, until }) => [from, until]);
+  const all = [...edges, ...overlaps, ...found].filter((t) => t !== undefined && t !== null && t < end).sort((a, b) => a - b);
+  return all.filter((t, index) => index === 0 || t - all[index - 1] > HIGHLIGHT_MARGIN_MS.after).slice(0, MAX_HIGHLIGHTS).map(highlightAt);
+}
+
+/** Returns the time at which playback starts, shortly before the first highlight. */
+export const playbackStartTime = (highlights) => Math.max(0, (highlights[0]?.at ?? 0) - 700);
+
+/** Returns the best time for a still image: just after the first conflict or, without one, the first highlight. */
+export function stillFrameTime(runs, highlights) {
+  const pair = runs.flatMap((run) => run.scene.conflicts.slice(0, 1))[0];
+  return pair ? pair.at + HIGHLIGHT_MARGIN_MS.after : (highlights[0]?.at ?? 0) + HIGHLIGHT_MARGIN_MS.after;
+}
+
+/** Returns the playback speed at time `t`. The speed is continuous in `t`, so the animation never jumps. */
+export const playbackSpeedAt = (highlights, t) => Math.min(MAX_SPEED, ...highlights.map(({ from, until, speed }) => speed + Math.max(0, from - t, t - until) * SPEED_RAMP));
+
+/** Returns the animation durations in simulated ms for a playback speed. */
+export const animationTimingAt = (speed) => ({ flightMs: ANIMATION_TIMING.flightMs * speed, fadeMs: ANIMATION_TIMING.fadeMs * speed, receiptMs: Math.max(40, ANIMATION_TIMING.receiptMs * speed) });
+
+/** Returns the sorted times at which a ring changes. These are the targets of the Step button. */
+export function stepTimes(runs) {
+  const times = runs.flatMap((run) => [
+    ...run.messages.filter((message) => isShownOnRing(run, message)).flatMap(({ sent, end }) => [sent, end]),
+    ...run.roles.map(({ from }) => from),
+    ...run.operations.flatMap(({ start, end }) => [start, end]),
+    ...run.faults.flatMap(({ from, until }) => [from, until]),
+  ]);
+  return Float64Array.from(new Set(times)).sort();
+}
+
+/** Returns the time in `steps` after `t` (or before it, if `direction` is negative), or `t` if there is none. */
+export function adjacentStepTime(steps, t, direction) {
+  const at = direction > 0 ? lowerBound(steps, t + 1e-6) : lowerBound(steps, t - 1e-6) - 1;
+  return steps[at] ?? t;
+}

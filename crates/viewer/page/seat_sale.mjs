@@ -1,0 +1,281 @@
+// Derives the seat-sale narrative from the recorded events: which customer requests which seat, the messages involved,
+// the responses, and the owner that each server has stored.
+import { requestIdOf } from "./decode.mjs";
+import { partitionSides } from "./run_model.mjs";
+import { formatList } from "./format.mjs";
+
+/** Simulated time in ms after which a customer is shown as waiting. */
+const SALE_WAIT_THRESHOLD_MS = 300;
+/** Message kinds that replicate commands between servers. */
+const REPLICATION_KINDS = new Set(["append_entries", "replicate", "anti_entropy", "install_snapshot"]);
+/** Time in ms for which a seat other than the featured one stays visible after its last response. */
+const SEAT_LINGER_MS = 1000;
+/** Time in ms for which every system must have a stable leader before playback ends. */
+const STABLE_LEADER_MS = 600;
+
+/** Builds the sale index of a run, or returns null if the run has no purchases. `clientOf` maps messages to clients. */
+export function indexSale(run, clientOf) {
+  const purchases = run.operations.filter(({ buyer }) => buyer).sort((a, b) => a.start - b.start);
+  if (!purchases.length) return null;
+  const [carried, applied, acknowledged] = traceReplication(run);
+  const messages = mapRequestsToPurchases(run, purchases, clientOf);
+  const votes = new Map();
+  for (const operation of purchases) {
+    const copies = (carried.get(operation.requestId) ?? []).filter(({ message }) => message.sent <= operation.end);
+    const replies = run.messages.filter(({ cause }) => cause && copies.some(({ message }) => message === cause));
+    for (const message of [...copies.map((copy) => copy.message), ...replies]) messages.set(message, operation);
+    const localApply = applied.find(({ requestId, node }) => requestId === operation.requestId && node === operation.by);
+    const arrived = replies.filter(({ to, delivery }) => to === operation.by && delivery === "delivered").map(({ end }) => end);
+    if (run.isRaft && localApply) votes.set(operation, [localApply.receivedAt, ...arrived].sort((a, b) => a - b));
+  }
+  const doubleSales = findDoubleSales(run, purchases, applied);
+  for (const { resolution } of doubleSales) {
+    const correction = resolution && (carried.get(resolution.winner.requestId) ?? []).find(({ node, t }) => node === resolution.node && t === resolution.t);
+    if (correction) messages.set(correction.message, resolution.winner);
+  }
+  return { purchases, messages, votes, applied, doubleSales, acknowledged };
+}
+
+/**
+ * Returns the messages that replicated each request ID, the commands applied by each node in order, and the time at
+ * which each request was acknowledged.
+ */
+function traceReplication(run) {
+  const { events } = run;
+  const byId = new Map(run.messages.map((message) => [message.id, message]));
+  const [last, carried, receivedAt, applied, acknowledged] = [new Map(), new Map(), new Map(), [], new Map()];
+  const recordReceipt = (node, requestId, t) => {
+    receivedAt.set(`${node} ${requestId}`, t);
+    const message = last.get(node);
+    if (!message) return;
+    if (!carried.has(requestId)) carried.set(requestId, []);
+    carried.get(requestId).push({ node, message, t });
+  };
+  for (let i = 0; i < events.count; i++) {
+    const [name, node, t] = [events.name(i), events.host[i], events.t[i]];
+    if (name === "deliver") {
+      const message = byId.get(`m${events.field(i, "message.host")}.${events.field(i, "message.number")}`);
+      if (REPLICATION_KINDS.has(message?.kind)) last.set(node, message);
+      // A client request is not replication: the receiving server decides itself.
+      else if (message?.kind === "request") last.delete(node);
+    } else if (name === "append") recordReceipt(node, requestIdOf(events, i, "command"), t);
+    else if (name === "acknowledge") acknowledged.set(requestIdOf(events, i, "tag"), t);
+    else if (name === "apply") {
+      const requestId = requestIdOf(events, i, "tag");
+      if (!run.isRaft) recordReceipt(node, requestId, t);
+      applied.push({ node, t, requestId, receivedAt: receivedAt.get(`${node} ${requestId}`) ?? t, key: run.byRequestId.get(requestId)?.key ?? null });
+    }
+  }
+  return [carried, applied, acknowledged];
+}
+
+/** Maps client requests, forwarded requests and their responses to the purchase that they belong to. */
+function mapRequestsToPurchases(run, purchases, clientOf) {
+  const found = new Map();
+  for (const message of run.messages) {
+    if (!message.kind.startsWith("request")) continue;
+    const client = clientOf.get(message);
+    const operation = message.cause ? found.get(message.cause)
+      : purchases.findLast((purchase) => purchase.client === client && purchase.start <= message.sent && message.sent <= purchase.end);
+    if (operation) found.set(message, operation);
+  }
+  return found;
+}
+
+/** Returns whether a purchase succeeded, so that the customer holds a receipt. */
+export const isSold = ({ status, result }) => status === "ok" && result === "swapped";
+
+/** Returns the seats with more than one receipt. `resolution` records when one server's value overwrote the other's. */
+function findDoubleSales(run, purchases, applied) {
+  const keys = [...new Set(purchases.map(({ key }) => key))];
+  return keys.flatMap((key) => {
+    const operations = purchases.filter((purchase) => purchase.key === key && isSold(purchase)).sort((a, b) => a.end - b.end);
+    if (operations.length < 2) return [];
+    // The last successful read shows the final owner.
+    const lastRead = run.operations.findLast((purchase) => purchase.key === key && purchase.op === "get" && purchase.status === "ok");
+    const winner = operations.find(({ value }) => value === lastRead?.found);
+    const loser = operations.find((purchase) => purchase !== winner);
+    const overwrite = winner && applied.find((entry) => entry.requestId === winner.requestId && entry.node === loser.by && entry.t > loser.end);
+    const resolution = winner ? { t: overwrite?.t ?? lastRead.end, node: loser.by, winner, loser } : null;
+    return [{ key, operations, at: operations[1].end, resolution }];
+  }).sort((a, b) => a.at - b.at);
+}
+
+/** Returns the purchase that owns a seat in a node's store at time `t`, or null. */
+function ownerAt(run, node, key, t) {
+  const writes = run.scene.sale.applied.filter((entry) => entry.node === node && entry.key === key && entry.t <= t);
+  // With a log, the first command wins. Without one, the last write received wins.
+  return run.byRequestId.get((run.isRaft ? writes[0] : writes.at(-1))?.requestId) ?? null;
+}
+
+/**
+ * Chooses the featured seat: `seat` if given, otherwise the first seat sold twice, otherwise the first one requested
+ * during a fault. Other seats are hidden from its first request until every system has a stable leader again. Returns
+ * null if a run has no sale.
+ */
+function chooseFeaturedSale(runs, seat) {
+  if (!runs.length || !runs.every(({ scene }) => scene.sale)) return null;
+  const purchases = runs.flatMap(({ scene }) => scene.sale.purchases).sort((a, b) => a.start - b.start);
+  const [doubleSale] = runs.flatMap(({ scene }) => scene.sale.doubleSales).sort((a, b) => a.at - b.at);
+  const end = Math.max(...runs.map((run) => run.end));
+  const faults = runs[0].faults.map(({ from, until }) => ({ from, until }));
+  const duringFault = purchases.find(({ start }) => faults.some(({ from, until }) => from <= start && start < until));
+  const key = seat ?? (doubleSale ?? duringFault ?? purchases.at(-1)).key;
+  const seatPurchases = purchases.filter((purchase) => purchase.key === key);
+  // One earlier sale shows normal operation.
+  const before = purchases.findLast((purchase) => purchase.key !== key && purchase.start < seatPurchases[0].start);
+  const faultEnds = faults.map(({ until }) => until).filter((until) => until < end);
+  const resolutions = runs.flatMap(({ scene }) => scene.sale.doubleSales.filter((purchase) => purchase.key === key && purchase.resolution).map((purchase) => purchase.resolution.t));
+  const lastEventAt = Math.max(...seatPurchases.map((purchase) => purchase.end), ...faultEnds, ...resolutions);
+  const hasStableLeader = (run, t) => run.roles.some(({ role, from, until }) => role === "primary" && from <= t && t + STABLE_LEADER_MS <= until);
+  const changes = runs.flatMap((run) => run.roles.map(({ from }) => from)).filter((t) => t > lastEventAt).sort((a, b) => a - b);
+  const stableAt = [lastEventAt, ...changes].find((t) => runs.every((run) => hasStableLeader(run, t))) ?? lastEventAt;
+  const first = purchases.filter((purchase) => purchase.key === before?.key && purchase.start === purchases.find((other) => other.key === before.key).start);
+  const intervals = [...first, ...seatPurchases].map((purchase) => ({ from: purchase.start, until: purchase.end - purchase.start > SALE_WAIT_THRESHOLD_MS ? purchase.start : purchase.end }));
+  return { key, purchases: seatPurchases, from: seatPurchases[0].start, until: Math.min(end, stableAt + STABLE_LEADER_MS), intervals: [...intervals, ...resolutions.map((t) => ({ from: t, until: t }))] };
+}
+
+/**
+ * Returns at most `max` of a site's clients to draw, preferring those who bought the featured seat and then those who
+ * requested it first.
+ */
+export function visibleClients({ scene }, { clients }, max) {
+  if (!scene?.featured || clients.length <= max) return clients;
+  const { purchases: seatPurchases } = scene.featured;
+  const rank = (client) => {
+    const purchases = seatPurchases.filter((purchase) => purchase.client === client);
+    return purchases.some(isSold) ? -1 : Math.min(Number.MAX_VALUE, ...purchases.map(({ start }) => start));
+  };
+  const ranks = new Map(clients.map((client) => [client, rank(client)]));
+  const chosen = new Set([...clients].sort((a, b) => ranks.get(a) - ranks.get(b)).slice(0, max));
+  return clients.filter((client) => chosen.has(client));
+}
+
+/**
+ * Returns the captions of a ring in time order, as `{ t, key, caption, tone }`. `key` is the seat that a caption refers
+ * to.
+ */
+function buildSaleCaptions(run, featured) {
+  const { purchases, doubleSales } = run.scene.sale;
+  const quorum = Math.floor(run.nodes.length / 2) + 1;
+  const standby = run.sites.find((site) => site.standby);
+  const captions = [{ t: 0, key: null, tone: "", caption: run.isRaft ? `A sale needs a quorum: ${quorum} of ${run.nodes.length} servers.` : standby ? "The primary sells. A standby has a replica." : "" }];
+  const addCaption = (t, caption, tone = "", key = null) => captions.push({ t, caption, tone, key });
+  for (const purchase of purchases) {
+    const { clientName, seat, key, start, end } = purchase;
+    // Once a seat has been sold twice, later purchases get no caption.
+    if (doubleSales.some((other) => other.key === key && other.at < start)) continue;
+    const owner = purchases.find((other) => other.key === key && isSold(other) && other.end <= start);
+    addCaption(start, `${clientName} wants seat ${seat}${owner ? ", too" : ""}.`, "", key);
+    const site = run.sites[run.siteOfClient.get(purchase.client)].name;
+    const outage = run.minorityOutages.find(({ fault, sites }) => sites.includes(site) && fault.from <= start && start < fault.until);
+    const reason = outage ? `: ${outage.votes} of ${outage.voters.length} servers are not a quorum` : "";
+    if (end - start > SALE_WAIT_THRESHOLD_MS) addCaption(start + SALE_WAIT_THRESHOLD_MS, `${owner ? `${owner.clientName} has seat ${seat}. ` : ""}${clientName} must wait${reason}.`, "grey", key);
+    if (isSold(purchase)) addCaption(end, `${clientName} has a receipt for ${seat}.`, "good", key);
+    else if (purchase.result === "mismatch") addCaption(end, `${clientName} is told: already sold to ${run.buyerOf(purchase.found)}.`, "", key);
+    else addCaption(end, `${owner ? `${owner.clientName} has seat ${seat}. ` : ""}${clientName} has no receipt.`, "grey", key);
+  }
+  for (const { key, operations, at, resolution } of doubleSales) {
+    const [{ seat }] = operations;
+    addCaption(at, `Seat ${seat} is sold twice: to ${formatList(operations.map(({ clientName }) => clientName))}.`, "bad", key);
+    if (resolution) addCaption(resolution.t, `The servers keep ${resolution.winner.clientName}'s purchase. ${resolution.loser.clientName}'s receipt for ${seat} is invalid.`, "bad", key);
+  }
+  for (const fault of run.faults.filter(({ cut: isPartition }) => isPartition)) {
+    const isPartitioned = partitionSides(fault, run.nodes).length > 1;
+    addCaption(fault.from, !isPartitioned ? "One link is down." : standby && !run.isRaft ? "The standby receives no more heartbeats." : "The network is partitioned.");
+  }
+  for (const { node, kind, from } of run.downtimes) addCaption(from, `${run.name(node)} ${kind === "down" ? "has crashed" : "is paused"}.`);
+  const leaders = run.roles.filter(({ role }) => role === "primary").slice(1);
+  for (const { node, from } of leaders) {
+    const other = run.overlaps.some((overlap) => overlap.nodes.includes(node) && overlap.from <= from && from < overlap.until);
+    if (other) addCaption(from, `${standby ? "The standby" : run.name(node)} takes over. Split-brain: two servers sell.`, "bad");
+  }
+  const [sold] = featured.purchases.map(({ id }) => run.byId.get(id)).filter((purchase) => purchase && isSold(purchase));
+  if (sold && !doubleSales.some(({ key }) => key === featured.key)) addCaption(Math.max(sold.end, featured.until - STABLE_LEADER_MS), `Seat ${sold.seat} is sold once: to ${sold.clientName}.`, "good", featured.key);
+  return captions.sort((a, b) => a.t - b.t);
+}
+
+/**
+ * Chooses the featured sale for a set of runs and stores it, with captions, in their scenes. Returns it, or null if
+ * there is no sale.
+ */
+export function assignFeaturedSale(runs, seat) {
+  const featured = chooseFeaturedSale(runs, seat);
+  for (const run of runs) Object.assign(run.scene, { featured, captions: featured && buildSaleCaptions(run, featured) });
+  return featured;
+}
+
+/** Returns the key of the seat on sale at time `t`, which is the next one that a customer will request. */
+export function seatOnSaleAt([{ scene: { sale } }], t) {
+  return (sale.purchases.find(({ start }) => start > t) ?? sale.purchases.at(-1)).key;
+}
+
+/** Returns whether a client has no request in flight at time `t` and never requests the seat that is then on sale. */
+export function isClientAvailable(runs, client, t) {
+  const key = seatOnSaleAt(runs, t);
+  return !runs.some(({ scene }) => scene.sale.purchases.some((purchase) => purchase.client === client && (purchase.key === key || (purchase.start <= t && t < purchase.end))));
+}
+
+/** Returns whether activity on seat `key` is shown at time `t`. */
+const isSeatShown = (featured, key, t) => key === featured.key || t < featured.from || t > featured.until;
+
+/** Returns the purchases of the seat shown at time `t` that have started by then. */
+function shownPurchasesAt({ sale, featured }, t) {
+  const last = sale.purchases.findLast(({ start, key }) => start <= t && isSeatShown(featured, key, start));
+  const started = sale.purchases.filter(({ key, start }) => key === last?.key && start <= t);
+  return last?.key === featured.key || started.some(({ end }) => t < end + SEAT_LINGER_MS) ? started : [];
+}
+
+/** Returns whether a message carries a receipt towards a customer, on any hop. */
+export function carriesReceipt(sale, message) {
+  const purchase = sale.messages.get(message);
+  return purchase !== undefined && isSold(purchase) && message.sent >= sale.acknowledged.get(purchase.requestId);
+}
+
+/** Returns whether a message belongs to a purchase that is shown. */
+export function isSaleMessage({ sale, featured }, message) {
+  const purchase = sale.messages.get(message);
+  return purchase !== undefined && isSeatShown(featured, purchase.key, purchase.start);
+}
+
+/** Returns the sale's part of a scene at time `t`: the caption, each customer's ticket, and a note for each leader. */
+export function saleSceneAt(run, t, leaders) {
+  const { sale, captions } = run.scene;
+  const customers = shownPurchasesAt(run.scene, t);
+  const [firstPurchase] = customers;
+  const { caption, tone } = captions.findLast((purchase) => purchase.t <= t && (purchase.key === null || purchase.key === firstPurchase?.key));
+  if (!firstPurchase) return { caption, tone, tickets: [], notes: [], pair: null };
+  const doubleSale = sale.doubleSales.find(({ key, at }) => key === firstPurchase.key && at <= t);
+  const isResolved = doubleSale?.resolution && doubleSale.resolution.t <= t;
+  // A customer who owns the seat keeps the receipt when requesting it again.
+  const latest = new Map(customers.map((purchase) => [purchase.client, purchase]));
+  for (const purchase of customers) if (isSold(purchase) && purchase.end <= t) latest.set(purchase.client, purchase);
+  const tickets = [...latest.values()].map((purchase) => ({ client: purchase.client, ...ticketOf(purchase, t, doubleSale, isResolved) }));
+  const notes = leaders.map((node) => ({ node, ...leaderNote(run, node, firstPurchase, t) })).filter(({ text }) => text);
+  const differ = new Set(notes.map(({ text }) => text)).size > 1;
+  return { caption, tone, tickets, notes: notes.map((note) => ({ ...note, tone: differ ? "bad" : note.tone })), pair: isResolved ? null : doubleSale ?? null };
+}
+
+function ticketOf(purchase, t, doubleSale, isResolved) {
+  const { seat, start, end, result } = purchase;
+  if (t < end) return { text: `${seat}?`, tone: t - start > SALE_WAIT_THRESHOLD_MS ? "grey" : "", since: start };
+  if (isSold(purchase)) {
+    const isVoid = Boolean(isResolved) && purchase !== doubleSale.resolution.winner;
+    return { text: seat, tone: isVoid || (doubleSale && !isResolved) ? "bad" : "good", since: isVoid ? doubleSale.resolution.t : end, isVoid };
+  }
+  // Without a response the result is unknown: the purchase may still have been applied.
+  return { text: result === "mismatch" ? "taken" : "no reply", tone: "grey", since: end };
+}
+
+/** Returns the note beside a leader: the acknowledgement count of the sale in flight, or else the seat's owner. */
+function leaderNote(run, node, { key, seat }, t) {
+  const { votes } = run.scene.sale;
+  const open = [...votes].find(([purchase, [first]]) => purchase.key === key && purchase.by === node && isSold(purchase) && first <= t && t < purchase.end);
+  if (open) {
+    const quorum = Math.floor(run.nodes.length / 2) + 1;
+    const acks = Math.min(quorum, open[1].filter((at) => at <= t).length);
+    return { text: `${acks} of ${run.nodes.length}${acks === quorum ? " \u2713" : ""}`, tone: acks === quorum ? "good" : "" };
+  }
+  const owner = ownerAt(run, node, key, t);
+  return { text: owner && `${seat}: ${owner.clientName}`, tone: "" };
+}

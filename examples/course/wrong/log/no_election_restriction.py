@@ -1,0 +1,16 @@
+"""Bug: voters ignore the candidate's log, so a leader may lack committed entries (section 5.4.1)."""
+
+import sys
+
+sys.path.append(f"{sys.path[0]}/../../solutions")
+
+from elections import run
+from log import Log
+
+
+class AnyLog(Log):
+    def should_grant_vote(self, src, body):
+        return super().should_grant_vote(src, {**body, "position": self.position()})
+
+
+run(AnyLog())

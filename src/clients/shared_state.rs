@@ -1,0 +1,95 @@
+//! The state shared by the clients of a run: the cluster, the history, and their progress.
+
+use super::load::ClientLoad;
+use super::sale::{InteractiveCustomers, SaleDispatcher};
+use crate::history::{History, Operation};
+use crate::systems::Cluster;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) struct SharedState {
+    pub cluster: Arc<dyn Cluster>,
+    /// The first ID available for unscripted operations.
+    pub first_free_id: u32,
+    /// The number of clients.
+    pub clients: u32,
+    /// The number of keys.
+    pub keys: u32,
+    /// The time at which the script and all finite faults have ended.
+    pub quiet_from_ns: u64,
+    /// The timeout for a single attempt.
+    pub attempt_timeout: Duration,
+    /// The timeout for an operation, including retries.
+    pub operation_timeout: Duration,
+    /// The dispatcher, if the workload is a ticket sale.
+    pub sale: Option<SaleDispatcher>,
+    /// The history so far. An operation is recorded with an unknown outcome when it is invoked.
+    history: RefCell<History>,
+    probed: Cell<u32>,
+    finished: Cell<u32>,
+}
+
+impl SharedState {
+    pub(crate) fn new(
+        load: &ClientLoad,
+        cluster: Arc<dyn Cluster>,
+        quiet_from_ns: u64,
+        customers: Option<Rc<dyn InteractiveCustomers>>,
+    ) -> SharedState {
+        SharedState {
+            cluster,
+            first_free_id: load.first_free_id(),
+            clients: load.client_count(),
+            keys: load.keys,
+            quiet_from_ns,
+            attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
+            operation_timeout: Duration::from_millis(load.operation_timeout_ms),
+            sale: load.sale.then(|| SaleDispatcher::new(&load.script, customers)),
+            history: RefCell::default(),
+            probed: Cell::new(0),
+            finished: Cell::new(0),
+        }
+    }
+
+    /// Records an invocation and returns its index in the history.
+    pub(crate) fn record_invocation(&self, operation: Operation) -> usize {
+        let operations = &mut self.history.borrow_mut().operations;
+        operations.push(operation);
+        operations.len() - 1
+    }
+
+    /// Records the result of the operation at `index`.
+    pub(crate) fn record_completion(&self, index: usize, operation: Operation) {
+        self.history.borrow_mut().operations[index] = operation;
+        if let Some(sale) = &self.sale {
+            sale.on_completed(&operation);
+        }
+    }
+
+    /// Records that a client's liveness probes succeeded.
+    pub(crate) fn mark_probed(&self) {
+        self.probed.set(self.probed.get() + 1);
+    }
+
+    /// Returns `true` if the liveness probes of all clients have succeeded.
+    pub(crate) fn all_probed(&self) -> bool {
+        self.probed.get() == self.clients
+    }
+
+    pub(crate) fn mark_finished(&self) {
+        self.finished.set(self.finished.get() + 1);
+    }
+
+    pub(crate) fn all_finished(&self) -> bool {
+        self.finished.get() == self.clients
+    }
+
+    /// Takes the history, sorted by invocation time.
+    pub(crate) fn take_history(&self) -> History {
+        let mut history = self.history.take();
+        history.sort();
+        history
+    }
+}

@@ -1,0 +1,166 @@
+//! The report that a failing test prints: the failed checks, the evidence, the minimized run, and commands to reproduce
+//! it.
+//!
+//! The report is limited to [`MAX_LINES`] lines so that it is easy to scan in a CI log. The commands come last.
+
+use super::failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
+use super::repro_command::repro_command;
+use super::settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
+use crate::rng::seeds::SEED_ENV_VAR;
+use crate::run::vacuity::tally::InconclusiveSeeds;
+use crate::shrink::join_check_names;
+use schism_viewer::style::wrap;
+use std::path::Path;
+
+const MAX_LINES: usize = 22;
+const LINE_WIDTH: usize = 100;
+const MAX_EVIDENCE_LINES: usize = 4;
+/// The maximum number of retried operations shown, and the maximum number of lines for each.
+const RETRY_LIMITS: (usize, usize) = (2, 2);
+
+/// Prints the failure report and fails the test.
+///
+/// # Panics
+/// Always panics.
+pub(super) fn fail(test: &TestSettings, failure: &TestFailure) {
+    eprintln!("{}", format_failure(test, failure).join("\n"));
+    // Unwind without running the panic hook, which would print a redundant message and a location in this crate.
+    std::panic::resume_unwind(Box::new("test failed; see the report on stderr"));
+}
+
+/// Prints a note about a passing test.
+pub(super) fn print_note(test: &TestSettings, text: &str) {
+    eprintln!("{} passed, but {text}", test.libtest_name());
+}
+
+fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
+    let name = test.libtest_name();
+    match failure {
+        // Do not wrap a multi-line error, which has a marker under a source line.
+        TestFailure::Harness(reason) if reason.contains('\n') => {
+            format!("{name} could not be run:\n{reason}").lines().map(str::to_owned).collect()
+        }
+        TestFailure::Harness(reason) => wrap_lines(&format!("{name} could not be run: {reason}"), MAX_LINES, 0),
+        TestFailure::Inconclusive(InconclusiveSeeds { seed, reason, count, seeds, tolerated: Some(max) }) => {
+            let limit = if *max > 0 { format!(" (at most {max} allowed)") } else { String::new() };
+            let mut lines = vec![format!(
+                "{name} is inconclusive: no failures, but {count} of {seeds} seeds were inconclusive{limit}"
+            )];
+            lines.extend(wrap_lines(&format!("seed {seed}: {reason}"), MAX_EVIDENCE_LINES, 2));
+            lines.push(format!("reproduce: {}", repro_command(test, SEED_ENV_VAR, &seed.to_string())));
+            lines.push(
+                "to allow inconclusive seeds, set inconclusive = 0.1 (a fraction of the seeds) or \"allow\"".into(),
+            );
+            lines
+        }
+        TestFailure::Inconclusive(InconclusiveSeeds { seed, reason, seeds, tolerated: None, .. }) => {
+            let mut lines = vec![format!(
+                "{name} is inconclusive: no failures, but a requirement was not met in any of {seeds} seeds"
+            )];
+            lines.extend(wrap_lines(
+                &format!("in every seed, for example seed {seed}: {reason}"),
+                MAX_EVIDENCE_LINES,
+                2,
+            ));
+            lines.push("add seeds or faults that meet the requirement, or set inconclusive = \"allow\"".into());
+            lines
+        }
+        TestFailure::Violation(broken) => self::format_failing_run(test, broken),
+    }
+}
+
+fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
+    let (name, failed) = (test.libtest_name(), join_check_names(&failing.result.failed));
+    let mut lines = vec![match &failing.origin {
+        RunOrigin::Seed { seed, count, seeds } => {
+            format!("{name} failed with seed {seed} ({count} of {seeds}): {failed}")
+        }
+        RunOrigin::Regression(file) => format!("{name} failed on regression {}: {failed}", display_path(test, file)),
+        RunOrigin::Replay(file) => format!("{name} failed on replay of {}: {failed}", display_path(test, file)),
+    }];
+    let shrink_result = failing.minimized.as_ref().map(|minimized| &minimized.shrunk);
+    if shrink_result.is_none_or(|shrunk| shrunk.explanation.as_ref().is_none_or(String::is_empty)) {
+        lines.extend(
+            failing.result.failed.first().iter().flat_map(|failed| wrap_lines(&failed.sentence, MAX_EVIDENCE_LINES, 2)),
+        );
+    }
+    if let Some(shrunk) = shrink_result {
+        let (before, after) = (&shrunk.before, &shrunk.after);
+        lines.push(format!(
+            "minimized to {} of {} faults, {} of {} operations, {} of {} nodes ({}):",
+            after.faults,
+            before.faults,
+            after.operations,
+            before.operations,
+            after.nodes,
+            before.nodes,
+            match (failing.minimized.as_ref().is_some_and(|minimized| minimized.is_cached), shrunk.finished) {
+                (true, _) => "cached from an earlier run; still fails".to_owned(),
+                (false, true) => format!("{} runs", shrunk.trials),
+                (false, false) => format!("{} runs{}", shrunk.trials, budget_hint(failing)),
+            },
+        ));
+        // Show the evidence from the minimized run, which is free of irrelevant operations.
+        lines.extend(shrunk.explanation.iter().flat_map(|sentence| wrap_lines(sentence, MAX_EVIDENCE_LINES, 2)));
+    }
+    lines.extend(failing.result.table.iter().cloned());
+    let attempts = failing.result.attempts.iter().take(RETRY_LIMITS.0);
+    lines.extend(attempts.flat_map(|attempts| wrap_lines(attempts, RETRY_LIMITS.1, 2)));
+    if let Some(shrunk) = shrink_result {
+        let shown =
+            (MAX_LINES - 4 - usize::from(failing.result.html_report.is_some())).saturating_sub(lines.len()).max(1);
+        // List only the faults that the failure depends on.
+        let needed: Vec<_> = shrunk.necessity.iter().filter(|row| row.needed).collect();
+        for row in needed.iter().take(shown) {
+            lines.extend(wrap_lines(&format!("{}; without it: {}", row.description, row.verdict_without), 1, 2));
+        }
+        if needed.len() > shown {
+            lines.push(format!("  and {} more in the file", needed.len() - shown));
+        }
+    }
+    lines.push(format!(
+        "reproduce: {}",
+        match &failing.origin {
+            RunOrigin::Seed { seed, .. } => repro_command(test, SEED_ENV_VAR, &seed.to_string()),
+            RunOrigin::Regression(file) | RunOrigin::Replay(file) =>
+                repro_command(test, REPLAY_VAR, &display_path(test, file)),
+        }
+    ));
+    if let Some(MinimizedRun { file, .. }) = &failing.minimized {
+        lines.push(format!("minimized: {}", repro_command(test, REPLAY_VAR, &display_path(test, file))));
+    }
+    lines.extend(failing.result.html_report.iter().map(|page| format!("report:    {}", display_path(test, page))));
+    match &failing.saved {
+        Some(Ok(file)) => lines.push(format!("saved:     {}", display_path(test, file))),
+        Some(Err(why)) => lines.push(format!("not saved: {why}")),
+        None if failing.minimized.is_some() => {
+            lines.push(format!("to save this run as a regression test, rerun the first command with {SAVE_VAR}=1"))
+        }
+        None => {}
+    }
+    lines
+}
+
+/// Returns a hint on how to continue after the shrink budget ran out.
+fn budget_hint(failing: &FailingRun) -> String {
+    let budget_s = failing.minimized.as_ref().map_or(0, |minimized| minimized.budget_s);
+    format!("; budget exhausted, set {SHRINK_VAR}={} to continue", budget_s.saturating_mul(4))
+}
+
+/// Wraps and indents `wrap_lines`, truncating it to `max_lines`.
+fn wrap_lines(text: &str, max_lines: usize, indent: usize) -> Vec<String> {
+    let wrapped = wrap(text, LINE_WIDTH - indent, 0);
+    let mut lines: Vec<String> = wrapped.lines().map(|line| format!("{:indent$}{}", "", line.trim_start())).collect();
+    if lines.len() > max_lines {
+        lines.truncate(max_lines);
+        if let Some(last) = lines.last_mut() {
+            last.push_str(" ...");
+        }
+    }
+    lines
+}
+
+/// Formats `path` relative to the package root, which is the test's working directory.
+fn display_path(test: &TestSettings, path: &Path) -> String {
+    path.strip_prefix(test.location.manifest_dir).unwrap_or(path).display().to_string()
+}

@@ -1,0 +1,178 @@
+//! Runs a scripted test: a simulation without a generated workload or fault schedule, driven entirely by the test
+//! function.
+
+use super::attempts::AttemptLog;
+use super::script_state::ScriptState;
+use super::scripted_cluster::{Cluster, TestReturn};
+use super::service::Service;
+use super::service_adapter::{TestInstance, adapt_service};
+use crate::history::{History, Operation};
+use crate::host::Host;
+use crate::host::processes::NodePanic;
+use crate::host::recorder::Recorder;
+use crate::run::checks::check_run;
+use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, UnmetRequirement, Verdict, plan};
+use crate::scenario::{Expectation, Scenario, ScriptedOp, Workload as Load};
+use crate::sim::{Workload, simulate};
+use crate::systems::{self, ProcessFuture};
+use std::cell::Cell;
+use std::future::Future;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The number of clients in a test without a scenario. It exceeds the concurrency of typical tests.
+const DEFAULT_CLIENTS: u16 = 64;
+
+/// The function of a scripted test.
+pub(super) type TestFn<S, F> = fn(Cluster<S>) -> F;
+
+/// Returns a single-site scenario with `nodes` nodes and per-message jitter.
+pub(super) fn single_site_scenario(nodes: u16, test: &str) -> Result<Scenario, String> {
+    let title = test.replace('_', " ");
+    let text = format!(
+        "version = 1\nname = \"lan\"\ntitle = \"{title}\"\nsites = [{{ name = \"lan\", nodes = {nodes}, clients = {DEFAULT_CLIENTS} }}]\n\
+         latency = {{ local_ms = 1 }}\nmessages = {{ jitter_ms = 4 }}"
+    );
+    Scenario::parse("nodes", &text).map_err(|error| error.to_plain_text())
+}
+
+/// Removes the workload, faults and expectations from `scenario`.
+pub(super) fn without_workload_and_faults(scenario: Scenario) -> Scenario {
+    Scenario {
+        sim: None,
+        names: Default::default(),
+        workload: Load { operations: 0, ..Load::default() },
+        faults: Vec::new(),
+        nemesis: None,
+        swarm: None,
+        coverage: Vec::new(),
+        subject: None,
+        expect: Default::default(),
+        explicit: None,
+        ..scenario
+    }
+}
+
+/// Creates a test instance that runs `test_fn` against `service`.
+pub(super) fn instantiate<S, F>(name: &str, service: S, test_fn: TestFn<S, F>) -> TestInstance
+where
+    S: Service,
+    F: Future<Output: TestReturn> + 'static,
+{
+    let attempts = AttemptLog::default();
+    let (adapter, subject) = adapt_service(name, service, attempts.clone());
+    let driver = move |scenario: &Scenario, subject: &RunTarget, seed: u64, options: &RunOptions| {
+        let mut plan = build_plan(scenario, seed);
+        // The run ends when the test function returns.
+        plan.world.duration_ms = 0;
+        let state = Rc::new(ScriptState::new(adapter, &plan));
+        let output = simulate(
+            &plan.world,
+            &Rc::new(ScriptedWorkload { state: state.clone(), test_fn: Cell::new(Some(test_fn)) }),
+        );
+        let (mut evidence, history) = output?;
+        evidence.panics.extend(state.failure());
+        plan.world.schedule = std::mem::take(&mut evidence.schedule);
+        let scenario = reconstruct_scenario(scenario, subject, &mut plan, &history, evidence.ended_ns);
+        Ok(drop_coverage_reasons(check_run(&scenario, subject, plan, evidence, history, options)))
+    };
+    TestInstance { subject, attempts, driver: Some(Box::new(driver)) }
+}
+
+/// The simulation workload that runs a test function.
+struct ScriptedWorkload<S: Service, F> {
+    state: Rc<ScriptState<S>>,
+    test_fn: Cell<Option<TestFn<S, F>>>,
+}
+
+impl<S: Service, F: Future<Output: TestReturn> + 'static> Workload for ScriptedWorkload<S, F> {
+    type Record = History;
+
+    fn node(&self, host: Host) -> ProcessFuture {
+        systems::Cluster::node_process(&*self.state.adapter, host)
+    }
+
+    fn needs_runtime_per_host(&self) -> bool {
+        true
+    }
+
+    fn client_host(&self, host: Host) -> ProcessFuture {
+        let process = self.state.client_host_process(&host);
+        if host.id() == self.state.test_host() {
+            let test_fn = self.test_fn.take().expect("a client host should start only once");
+            let state = self.state.clone();
+            drop(self.state.spawn(&host.clone(), async move {
+                let error = test_fn(Cluster::new(state.clone(), host.clone())).await.into_error_message();
+                let location = || {
+                    state
+                        .last_location()
+                        .map_or(String::new(), |location| format!(" (last cluster call at {location})"))
+                };
+                let message = error.map(|error| format!("the test returned an error: {error}{}", location()));
+                state.finish(
+                    message.map_or(Ok(()), |message| Err(NodePanic { host: host.id(), t_ns: host.now_ns(), message })),
+                );
+            }));
+        }
+        process
+    }
+
+    fn is_done(&self, now_ns: u64) -> bool {
+        self.state.has_ended(now_ns)
+    }
+
+    /// Effectively unlimited, because the script state has its own idle timeout.
+    fn drain_timeout(&self) -> Duration {
+        Duration::from_secs(1 << 30)
+    }
+
+    fn finish(&self, _: &Recorder) -> History {
+        self.state.take_history()
+    }
+}
+
+/// Reconstructs the scenario and plan from what the test function did, for use by checks, metrics and the HTML report.
+fn reconstruct_scenario(
+    scenario: &Scenario,
+    subject: &RunTarget,
+    plan: &mut RunPlan,
+    history: &History,
+    ended_ns: u64,
+) -> Scenario {
+    let mut scenario = scenario.clone();
+    let last_end_ns = plan.world.timeline().last_end_ns().unwrap_or(0);
+    let duration_ms = ended_ns.max(last_end_ns).div_ceil(1_000_000).max(1);
+    (scenario.timing.duration_ms, plan.world.duration_ms) = (duration_ms, duration_ms);
+    // Omit unused clients.
+    if let [site] = &mut scenario.sites[..] {
+        let needed = history.operations.iter().map(|operation| operation.client as u16 + 1).max();
+        site.clients = needed.unwrap_or(1);
+        plan.load.clients = vec![site.clients];
+    }
+    let scripted = |operation: &Operation| {
+        let Operation { id, client, op, start_ns, .. } = *operation;
+        ScriptedOp { id, client, at_us: start_ns / 1000, op, fixed_expectation: true }
+    };
+    plan.load.script = history.operations.iter().map(scripted).collect();
+    // A scripted test need not end its faults, so liveness is not required.
+    scenario.expect.insert(subject.name.clone(), Expectation { live: Some(false), ..Expectation::default() });
+    scenario
+}
+
+/// Discards inconclusive reasons that concern coverage, which is up to the author of a scripted test. Keeps those for
+/// faults that could not take effect and for checkers that did not finish.
+fn drop_coverage_reasons(mut run: CompletedRun) -> CompletedRun {
+    let started_kinds = run.outcome.fault_kinds.clone();
+    run.reasons.retain(|reason| match reason.requirement {
+        UnmetRequirement::CheckerBudget => true,
+        UnmetRequirement::RoleReported | UnmetRequirement::FaultEffective => {
+            reason.fault_kind.as_ref().is_none_or(|kind| started_kinds.contains(kind))
+        }
+        _ => false,
+    });
+    run.outcome.inconclusive = run.reasons.iter().map(|reason| reason.message.clone()).collect();
+    if run.outcome.verdict == Verdict::Inconclusive && run.reasons.is_empty() {
+        run.outcome.verdict = Verdict::Pass;
+    }
+    run
+}

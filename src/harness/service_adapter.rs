@@ -1,0 +1,176 @@
+//! An adapter that runs a user's [`Service`] as a system under test and records its operations.
+
+use super::attempts::{self, AttemptLog};
+use super::model_checker::{CallLog, CallRecord, ModelChecker};
+use super::service::{CallRequest, CallResult, Service, WorkloadModel};
+use crate::check::linearizability::model::Model;
+use crate::host::{Host, lock};
+use crate::kv::{self, Key};
+use crate::rng;
+use crate::run::{CompletedRun, RunError, RunOptions, RunTarget};
+use crate::scenario::Scenario;
+use crate::systems::protocol::ClientReply;
+use crate::systems::{self, AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// A type that can be tested: a [`Service`], or a named [`System`](crate::run::System) such as an external program.
+#[diagnostic::on_unimplemented(message = "`{Self}` cannot be tested: implement `Service` for it, or return a `System`")]
+pub trait TestTarget: 'static {
+    /// Creates an instance for one run of `scenario` with `seed`. `name` is the name of the test.
+    ///
+    /// # Errors
+    /// Returns an error if the target cannot be instantiated. This indicates a problem with the test, not with the
+    /// system under test.
+    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError>;
+}
+
+/// An instance of a test target for one run, with the log of its clients' attempts.
+pub struct TestInstance {
+    pub(super) subject: RunTarget,
+    pub(super) attempts: AttemptLog,
+    /// The function that drives the run, for a scripted test.
+    pub(super) driver: Option<ScriptDriver>,
+}
+
+/// A function that runs a scripted test for a given scenario, target and seed.
+pub(super) type ScriptDriver =
+    Box<dyn FnOnce(&Scenario, &RunTarget, u64, &RunOptions) -> Result<CompletedRun, RunError>>;
+
+impl<S: Service> TestTarget for S {
+    fn instantiate(self, name: &str, _scenario: &Scenario, _seed: u64) -> Result<TestInstance, RunError> {
+        let attempts = AttemptLog::default();
+        Ok(TestInstance { subject: adapt_service(name, self, attempts.clone()).1, attempts, driver: None })
+    }
+}
+
+/// The last response for each client and scripted key.
+type LastResponses<O> = Mutex<BTreeMap<(u32, Key), <O as Model>::Ret>>;
+
+/// An adapter from a `Service` to the simulator's cluster interface.
+pub(super) struct ServiceCluster<S: Service> {
+    pub service: Arc<S>,
+    model: Arc<S::Model>,
+    calls: CallLog<S::Model>,
+    attempts: AttemptLog,
+    last_responses: LastResponses<S::Model>,
+}
+
+impl<S: Service> ServiceCluster<S> {
+    /// Returns the model operation for `attempt`. It is chosen once, before the first attempt.
+    fn model_operation(&self, attempt: &OperationAttempt<'_>) -> <S::Model as Model>::Op {
+        let decide = || {
+            let op = &attempt.command.op;
+            let last = lock(&self.last_responses).get(&(attempt.client_id, op.key())).cloned();
+            CallRecord { op: self.model.map_operation_after(op, last.as_ref()), ret: None }
+        };
+        lock(&self.calls).entry(attempt.operation).or_insert_with(decide).op.clone()
+    }
+
+    /// Registers an operation of a scripted test. Returns an equivalent key-value operation, which has the same key and
+    /// is a read if `op` is.
+    pub(crate) fn register_operation(&self, operation: u32, op: <S::Model as Model>::Op) -> kv::Op {
+        let key = Key(self.model.key(&op) as u32);
+        let scripted = match (&op as &dyn Any).downcast_ref() {
+            Some(op) => *op,
+            None if self.model.is_read(&op) => kv::Op::Get { key },
+            None => kv::Op::Put { key, value: u64::from(operation) },
+        };
+        lock(&self.calls).insert(operation, CallRecord { op, ret: None });
+        scripted
+    }
+
+    /// Returns the response to an operation, if there was one.
+    pub(crate) fn response(&self, operation: u32) -> Option<<S::Model as Model>::Ret> {
+        lock(&self.calls).get(&operation)?.ret.clone()
+    }
+
+    fn convert_result(
+        &self,
+        attempt: &OperationAttempt<'_>,
+        result: CallResult<<S::Model as Model>::Ret>,
+    ) -> systems::AttemptResult {
+        match result {
+            CallResult::Ok(ret) => {
+                let outcome = self.model.to_kv_response(&ret);
+                let json = serde_json::to_string(&ret).expect("a response should serialize to JSON");
+                lock(&self.last_responses).insert((attempt.client_id, attempt.command.op.key()), ret.clone());
+                let calls = &mut lock(&self.calls);
+                calls.get_mut(&attempt.operation).expect("an operation should be registered before it completes").ret =
+                    Some(ret);
+                let reply = ClientReply::Ok { outcome, acknowledged_by: attempt.node, term: 0 };
+                systems::AttemptResult { reply, hash: rng::hash_bytes(0, json.as_bytes()) }
+            }
+            CallResult::Refused { leader_hint } => {
+                let hint = leader_hint.and_then(|name| attempt.client.fabric().host(&name));
+                ClientReply::Refused { hint }.into()
+            }
+            CallResult::Unknown => ClientReply::Unknown.into(),
+        }
+    }
+}
+
+impl<S: Service> Cluster for ServiceCluster<S> {
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        Box::pin(self.service.clone().run_node(host))
+    }
+
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
+        Box::pin(async move {
+            let op = self.model_operation(&attempt);
+            let node = attempt.client.fabric().name(attempt.node);
+            let description =
+                || if S::Model::IS_KEY_VALUE { attempt.command.op.to_string() } else { format!("{op:?}") };
+            attempts::record_start(&self.attempts, &attempt, self.model.key(&op), description);
+            let call = CallRequest { node, op: &op, request_id: attempt.command.request_id, timeout: attempt.timeout };
+            let response = tokio::time::timeout(attempt.timeout, self.service.call(attempt.client, call)).await;
+            let description = match &response {
+                Ok(CallResult::Ok(ret)) if S::Model::IS_KEY_VALUE => self.model.to_kv_response(ret).to_string(),
+                Ok(CallResult::Ok(ret)) => format!("{ret:?}"),
+                Ok(CallResult::Refused { leader_hint: None }) => "refused".into(),
+                Ok(CallResult::Refused { leader_hint: Some(node) }) => format!("refused (try {node})"),
+                Ok(CallResult::Unknown) => "unknown".into(),
+                Err(_) => "timed out (outcome unknown)".into(),
+            };
+            attempts::record_result(&self.attempts, &attempt, description);
+            self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown))
+        })
+    }
+
+    fn needs_runtime_per_host(&self) -> bool {
+        true
+    }
+
+    /// It is not known whether the service uses its hosts' disks. Disk faults still affect it if it does.
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities { disks: false, members: false, leader: true }
+    }
+
+    fn can_retry(&self, operation: u32) -> bool {
+        lock(&self.calls).get(&operation).is_some_and(|request| self.service.is_idempotent(&request.op))
+    }
+}
+
+/// Wraps `service` in a target that can be run.
+pub fn service_target<S: Service>(name: &str, service: S) -> RunTarget {
+    adapt_service(name, service, AttemptLog::default()).1
+}
+
+/// Like [`service_target`], but also returns the typed adapter and logs client attempts to `attempts`.
+pub(super) fn adapt_service<S: Service>(
+    name: &str,
+    service: S,
+    attempts: AttemptLog,
+) -> (Arc<ServiceCluster<S>>, RunTarget) {
+    let (model, calls) = (Arc::new(service.model()), CallLog::<S::Model>::default());
+    let checker = ModelChecker { model: model.clone(), calls: calls.clone() };
+    let (service, last_responses) = (Arc::new(service), Mutex::default());
+    let cluster = Arc::new(ServiceCluster { service, model, calls, attempts, last_responses });
+    let subject = RunTarget {
+        name: name.to_owned(),
+        cluster: cluster.clone(),
+        checker: if S::Model::IS_KEY_VALUE { None } else { Some(Arc::new(checker)) },
+    };
+    (cluster, subject)
+}

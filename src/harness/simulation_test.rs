@@ -1,0 +1,171 @@
+//! The test builder that `#[run_grader::test]` expands to.
+
+use super::failure::TestFailure;
+use super::failure_report;
+use super::progress::ProgressLine;
+use super::runner::Runner;
+use super::scripted_cluster::{Cluster, TestReturn};
+use super::scripted_run;
+use super::service::Service;
+use super::service_adapter::{TestInstance, TestTarget};
+use super::settings::{Isolation, REPLAY_VAR, TestLocation, TestSettings};
+use super::test_driver::{TestDriver, output_dir};
+use crate::check::linearizability::SearchBudget;
+use crate::rng::seeds::SEED_ENV_VAR;
+use crate::run::RunError;
+use crate::run::vacuity::tally::InconclusivePolicy;
+use crate::scenario::{self, Nemesis, Scenario};
+use std::future::Future;
+use std::path::Path;
+use std::sync::Arc;
+
+/// A simulation test, as created by `#[run_grader::test]`. The builder methods correspond to the arguments of the
+/// attribute.
+#[derive(Debug, Clone)]
+pub struct SimulationTest {
+    settings: TestSettings,
+}
+
+impl SimulationTest {
+    /// Creates a test that runs 20 seeds of `scenario`, which is a built-in scenario or a path relative to the package
+    /// root.
+    pub fn new(location: TestLocation, scenario: &'static str) -> SimulationTest {
+        let (isolation, inconclusive, budget) = Default::default();
+        let (seeds, nemesis, nodes, is_scripted) = (20, "", 0, false);
+        SimulationTest {
+            settings: TestSettings {
+                location,
+                scenario,
+                nodes,
+                is_scripted,
+                seeds,
+                isolation,
+                inconclusive,
+                budget,
+                nemesis,
+            },
+        }
+    }
+
+    /// Creates a scripted test that runs 5 seeds. If `scenario` is empty, the cluster has `nodes` nodes at one site.
+    pub fn new_scripted(location: TestLocation, scenario: &'static str, nodes: u16) -> SimulationTest {
+        let SimulationTest { settings } = SimulationTest::new(location, scenario);
+        SimulationTest { settings: TestSettings { nodes, is_scripted: true, seeds: 5, ..settings } }
+    }
+
+    /// Sets the number of seeds. `SCHISM_SEEDS` overrides it.
+    #[must_use]
+    pub fn with_seeds(self, seeds: u64) -> SimulationTest {
+        SimulationTest { settings: TestSettings { seeds, ..self.settings } }
+    }
+
+    /// Sets how runs are isolated from each other.
+    #[must_use]
+    pub fn with_isolation(self, isolation: Isolation) -> SimulationTest {
+        SimulationTest { settings: TestSettings { isolation, ..self.settings } }
+    }
+
+    /// Sets how many inconclusive seeds are allowed.
+    #[must_use]
+    pub fn with_inconclusive_policy(self, inconclusive: InconclusivePolicy) -> SimulationTest {
+        SimulationTest { settings: TestSettings { inconclusive, ..self.settings } }
+    }
+
+    /// Sets the budget for checking one key in one run.
+    #[must_use]
+    pub fn with_check_budget(self, budget: SearchBudget) -> SimulationTest {
+        SimulationTest { settings: TestSettings { budget, ..self.settings } }
+    }
+
+    /// Overrides fields of the scenario's [`Nemesis`].
+    ///
+    /// `fields` is the contents of an inline TOML table, such as `faults = 4, ranges = { drift_ppm = 200 }`. Entries of
+    /// `ranges` are overridden individually.
+    #[must_use]
+    pub fn with_nemesis(self, fields: &'static str) -> SimulationTest {
+        SimulationTest { settings: TestSettings { nemesis: fields, ..self.settings } }
+    }
+
+    /// Runs the test, calling `factory` to create the system under test for each run.
+    ///
+    /// # Panics
+    /// Panics if the test fails, after printing a report to stderr.
+    pub fn run<T: TestTarget>(&self, factory: fn() -> T) {
+        let name = self.settings.name();
+        self.run_with_factory(move |scenario, seed| factory().instantiate(&name, scenario, seed));
+    }
+
+    /// Runs the scripted test `test_fn`, calling `factory` to create the service for each run.
+    ///
+    /// # Panics
+    /// Panics if the test fails, after printing a report to stderr.
+    pub fn run_scripted<S, F>(&self, factory: fn() -> S, test_fn: fn(Cluster<S>) -> F)
+    where
+        S: Service,
+        F: Future<Output: TestReturn> + 'static,
+    {
+        let name = self.settings.name();
+        self.run_with_factory(move |_, _| Ok(scripted_run::instantiate(&name, factory(), test_fn)));
+    }
+
+    fn run_with_factory(
+        &self,
+        factory: impl Fn(&Scenario, u64) -> Result<TestInstance, RunError> + Send + Sync + 'static,
+    ) {
+        let shows_output = [SEED_ENV_VAR, REPLAY_VAR].iter().any(|variable| std::env::var_os(variable).is_some());
+        // Capturing the output of a single run requires a separate process.
+        let isolation = if shows_output { Isolation::Process } else { self.settings.isolation };
+        let scenario = match self.load_scenario() {
+            Ok(scenario) => scenario,
+            Err(error) => return failure_report::fail(&self.settings, &TestFailure::Harness(error)),
+        };
+        let (settings, factory) = (TestSettings { isolation, ..self.settings.clone() }, Box::new(factory));
+        let runner =
+            Arc::new(Runner { settings, scenario, factory, output_dir: output_dir(), needs_mounts: false.into() });
+        if runner.run_as_child() {
+            return;
+        }
+        if let Err(failure) = (TestDriver { runner, progress: ProgressLine::default() }).run() {
+            failure_report::fail(&self.settings, &failure);
+        }
+    }
+
+    /// Loads the scenario and applies the test's nemesis overrides.
+    fn load_scenario(&self) -> Result<Scenario, String> {
+        let TestSettings { location, scenario: named, nemesis, nodes, is_scripted, .. } = &self.settings;
+        if named.is_empty() {
+            return scripted_run::single_site_scenario(*nodes, location.function);
+        }
+        let is_built_in = scenario::built_in_sources().iter().any(|(name, _)| name == named);
+        let path = Path::new(location.manifest_dir).join(named).display().to_string();
+        let mut scenario =
+            scenario::load(if is_built_in { named } else { &path }).map_err(|error| error.to_plain_text())?;
+        if *is_scripted {
+            return Ok(scripted_run::without_workload_and_faults(scenario));
+        }
+        if !nemesis.is_empty() {
+            scenario.nemesis = Some(self.override_nemesis(scenario.nemesis.unwrap_or_default())?);
+            scenario.validate().map_err(|error| error.to_plain_text())?;
+        }
+        Ok(scenario)
+    }
+
+    /// Applies the test's overrides to `nemesis`.
+    fn override_nemesis(&self, nemesis: Nemesis) -> Result<Nemesis, String> {
+        let fields = self.settings.nemesis;
+        let format_error = |error: &dyn std::fmt::Display| format!("nemesis = \"{fields}\": {error}");
+        let overrides: toml::Table =
+            toml::from_str(&format!("nemesis = {{ {fields} }}")).map_err(|error| format_error(&error.message()))?;
+        let mut fields = toml::Table::try_from(nemesis).map_err(|error| format_error(&error))?;
+        let toml::Value::Table(overrides) = &overrides["nemesis"] else {
+            unreachable!("an inline table should parse as a table")
+        };
+        for (name, value) in overrides {
+            match (fields.get_mut(name), value) {
+                (Some(toml::Value::Table(ranges)), toml::Value::Table(overrides)) => ranges.extend(overrides.clone()),
+                _ => drop(fields.insert(name.clone(), value.clone())),
+            }
+        }
+        fields.try_into().map_err(|error: toml::de::Error| format_error(&error.message()))
+    }
+}

@@ -1,0 +1,97 @@
+//! An adapter for testing a named system: a built-in one, or an external program whose processes are the nodes.
+
+use super::attempts::{self, AttemptLog};
+use super::service_adapter::{TestInstance, TestTarget};
+use crate::host::Host;
+use crate::kv::{Key, Value};
+use crate::run::{RunError, System, create_target};
+use crate::scenario::Scenario;
+use crate::systems::protocol::ClientReply;
+use crate::systems::{
+    AttemptFuture, Cluster, OperationAttempt, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemCapabilities,
+};
+use crate::trace::HostId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+impl TestTarget for System {
+    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
+        let (mut subject, attempts) = (create_target(scenario, self, seed), AttemptLog::default());
+        subject.name = name.to_owned();
+        let logging = LoggingCluster {
+            inner: subject.cluster,
+            is_key_value: subject.checker.is_none(),
+            attempts: attempts.clone(),
+        };
+        subject.cluster = Arc::from(Box::new(logging) as Box<dyn Cluster>);
+        Ok(TestInstance { subject, attempts, driver: None })
+    }
+}
+
+/// A cluster wrapper that logs client attempts.
+struct LoggingCluster {
+    inner: Arc<dyn Cluster>,
+    is_key_value: bool,
+    attempts: AttemptLog,
+}
+
+impl Cluster for LoggingCluster {
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        self.inner.node_process(host)
+    }
+
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+        self.inner.node_state(node)
+    }
+
+    fn capabilities(&self) -> SystemCapabilities {
+        self.inner.capabilities()
+    }
+
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
+        Box::pin(async move {
+            let op = attempt.command.op;
+            attempts::record_start(&self.attempts, &attempt, u64::from(op.key().0), || op.to_string());
+            let attempted = self.inner.attempt(attempt).await;
+            let description = match attempted.reply {
+                ClientReply::Ok { outcome, .. } if self.is_key_value => outcome.to_string(),
+                ClientReply::Ok { .. } => "ok".into(),
+                ClientReply::Refused { hint: None } => "refused".into(),
+                ClientReply::Refused { hint: Some(node) } => format!("refused (try {node})"),
+                ClientReply::Failed => "failed".into(),
+                ClientReply::Unknown => "outcome unknown".into(),
+            };
+            attempts::record_result(&self.attempts, &attempt, description);
+            attempted
+        })
+    }
+
+    fn can_retry(&self, operation: u32) -> bool {
+        self.inner.can_retry(operation)
+    }
+
+    fn runs_on_turmoil(&self) -> bool {
+        self.inner.runs_on_turmoil()
+    }
+
+    fn sync_to_real_time(&self) -> bool {
+        self.inner.sync_to_real_time()
+    }
+
+    fn external_failure(&self) -> Option<String> {
+        self.inner.external_failure()
+    }
+
+    fn find_nondeterminism(&self) -> Option<String> {
+        self.inner.find_nondeterminism()
+    }
+
+    fn convergence_delay(&self) -> Duration {
+        self.inner.convergence_delay()
+    }
+
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        self.inner.reconfigure(request)
+    }
+}

@@ -1,0 +1,275 @@
+//! Drives a test: replays regressions, runs the seeds, and minimizes the first failure.
+
+use super::coverage_summary::CoverageSummary;
+use super::failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
+use super::failure_report;
+use super::progress::ProgressLine;
+use super::runner::{CaptureOptions, HANG_CHECK, HarnessOracle, RunInput, RunResult, Runner};
+use super::settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
+use crate::report::atomic_file::write_atomic;
+use crate::report::recording::{self, file_name_with_hash};
+use crate::rng::seeds::{SEED_ENV_VAR, SeedRange};
+use crate::run::vacuity::tally::InconclusiveTally;
+use crate::scenario::{self, Scenario};
+use crate::shrink::{ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
+use schism_viewer::event::describe_digest_mismatch;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The directory of regression files, relative to the package root.
+const REGRESSIONS_DIR: &str = "sims/regressions";
+/// The minimum default shrink budget, in simulated milliseconds.
+const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
+/// The minimum default shrink budget as a multiple of the failing run's duration, because longer runs cost more to
+/// shrink.
+const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
+
+/// Executes all runs of one test.
+pub(super) struct TestDriver {
+    pub runner: Arc<Runner>,
+    pub progress: ProgressLine,
+}
+
+impl TestDriver {
+    fn settings(&self) -> &TestSettings {
+        &self.runner.settings
+    }
+
+    /// Runs the saved regressions and then the seeds, stopping at the first failure.
+    pub(crate) fn run(&self) -> Result<(), TestFailure> {
+        if let Some(file) = std::env::var_os(REPLAY_VAR) {
+            return self.replay(Path::new(&file), RunOrigin::Replay);
+        }
+        // Skip regressions if the user requested a specific seed.
+        let is_single_seed = std::env::var_os(SEED_ENV_VAR).is_some();
+        if !is_single_seed {
+            for file in self.regressions()? {
+                self.replay(&file, RunOrigin::Regression)?;
+            }
+        }
+        let seeds =
+            SeedRange::from_env(self.settings().seeds).map_err(|error| TestFailure::Harness(error.to_string()))?;
+        let jobs = jobs().map_err(TestFailure::Harness)?;
+        shrink_budget_ms(0).map_err(TestFailure::Harness)?;
+        let all: Vec<u64> = seeds.iter().collect();
+        self.check_determinism(all[0])?;
+        let capture = CaptureOptions { echo: is_single_seed, ..CaptureOptions::default() };
+        let (mut tally, mut coverage, mut file_threads) =
+            (InconclusiveTally::default(), CoverageSummary::default(), BTreeSet::new());
+        for (index, batch) in all.chunks(jobs).enumerate() {
+            let name = self.settings().libtest_name();
+            self.progress.show(&format!("{name}: {} of {} seeds", index * jobs, all.len()));
+            let result: Vec<Result<RunResult, String>> = std::thread::scope(|scope| {
+                let run = |seed| self.runner.run(RunInput::Seed(seed), capture);
+                let running: Vec<_> = batch.iter().map(|seed| scope.spawn(move || run(*seed))).collect();
+                running.into_iter().map(|run| run.join().expect("the runner should catch panics")).collect()
+            });
+            for (at, (seed, result)) in batch.iter().zip(result).enumerate() {
+                let result = result.map_err(TestFailure::Harness)?;
+                let count = (index * jobs + at + 1) as u64;
+                if !result.failed.is_empty() {
+                    let origin = RunOrigin::Seed { seed: *seed, count, seeds: seeds.count() };
+                    return Err(TestFailure::Violation(Box::new(self.process_failure(origin, *seed, result, jobs))));
+                }
+                tally.add(*seed, &result.reasons);
+                coverage.add(&result.coverage);
+                file_threads.extend(result.file_threads);
+            }
+        }
+        let is_full_run = !is_single_seed && seeds.count() >= self.settings().seeds;
+        if let Some(shortfall) = tally.check(self.settings().inconclusive, is_full_run) {
+            return Err(TestFailure::Inconclusive(shortfall));
+        }
+        if let Some(note) = tally.note() {
+            failure_report::print_note(self.settings(), &note);
+        }
+        if !file_threads.is_empty() {
+            let names: Vec<String> = file_threads.into_iter().collect();
+            let message = "other threads accessed host.data_dir() and had to wait for the simulation thread";
+            failure_report::print_note(self.settings(), &format!("{message}: `{}`", names.join("`, `")));
+        }
+        coverage.print(self.settings());
+        Ok(())
+    }
+
+    /// Checks that two runs of `seed` are identical. With thread isolation, another seed runs in between.
+    fn check_determinism(&self, seed: u64) -> Result<(), TestFailure> {
+        let capture = CaptureOptions { trace: true, ..CaptureOptions::default() };
+        let run = |seed, capture| self.runner.run(RunInput::Seed(seed), capture).map_err(TestFailure::Harness);
+        let first = run(seed, capture)?;
+        if self.settings().isolation == Isolation::Thread {
+            run(seed.wrapping_add(1), CaptureOptions::default())?;
+        }
+        let second = run(seed, capture)?;
+        if first.digest == second.digest {
+            return Ok(());
+        }
+        let names = match first.file_threads.join("`, `") {
+            names if names.is_empty() => names,
+            names => format!(" (`{names}` in host.data_dir())"),
+        };
+        let threads = format!(
+            "the nodes start threads{names}, which the seed does not control; do that work on the node's own thread"
+        );
+        let remedy = match self.settings().isolation {
+            Isolation::Thread => "start every task with Host::spawn, or use isolation = \"process\"",
+            Isolation::Process if first.threads > 0 => &threads,
+            Isolation::Process if cfg!(feature = "interpose") => {
+                "look for threads, and for code that reads time or randomness directly from the CPU or the kernel"
+            }
+            Isolation::Process => {
+                "look for HashMap iteration, the system clock, threads and unseeded random numbers; on Linux, \
+                 the `interpose` feature makes all of these deterministic except threads"
+            }
+        };
+        let difference = match [first, second].map(|result| recording::decode_trace(&result.trace?[..])) {
+            [Some(first), Some(second)] => describe_digest_mismatch(&first.trace, &second.trace),
+            _ => "one run did not complete".into(),
+        };
+        Err(TestFailure::Harness(format!("seed {seed} is not deterministic: {difference}; {remedy}")))
+    }
+
+    /// Replays a file. Any failure fails the test, regardless of the recorded verdict.
+    fn replay(&self, file: &Path, origin: fn(PathBuf) -> RunOrigin) -> Result<(), TestFailure> {
+        if self.settings().is_scripted {
+            return Err(TestFailure::Harness(format!(
+                "a scripted test cannot replay a file; use {SEED_ENV_VAR} instead"
+            )));
+        }
+        let scenario =
+            scenario::load(&file.display().to_string()).map_err(|error| TestFailure::Harness(error.to_plain_text()))?;
+        let origin = origin(file.to_owned());
+        let capture = CaptureOptions { echo: matches!(origin, RunOrigin::Replay(_)), ..CaptureOptions::default() };
+        let result = self.runner.run(RunInput::Explicit(&scenario), capture).map_err(TestFailure::Harness)?;
+        if result.failed.is_empty() {
+            return Ok(());
+        }
+        Err(TestFailure::Violation(Box::new(FailingRun { origin, result, minimized: None, saved: None })))
+    }
+
+    /// Returns the regression files for this test, sorted by name.
+    fn regressions(&self) -> Result<Vec<PathBuf>, TestFailure> {
+        let dir = Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR);
+        let Ok(entries) = std::fs::read_dir(&dir) else { return Ok(Vec::new()) };
+        let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
+        files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
+        files.sort();
+        let is_own = |path: &PathBuf| -> Result<bool, TestFailure> {
+            let recording = scenario::load(&path.display().to_string())
+                .map_err(|error| TestFailure::Harness(error.to_plain_text()))?;
+            Ok(recording.explicit.is_some_and(|explicit| explicit.system == self.settings().name()))
+        };
+        files.into_iter().filter_map(|path| is_own(&path).map(|own| own.then_some(path)).transpose()).collect()
+    }
+
+    /// Minimizes and saves a failing run, and returns the details for the report.
+    fn process_failure(&self, origin: RunOrigin, seed: u64, mut result: RunResult, jobs: usize) -> FailingRun {
+        if self.settings().is_scripted {
+            return FailingRun { origin, result, minimized: None, saved: None };
+        }
+        let recorded = match &result.explicit {
+            Some(text) => Scenario::parse("the recorded run", text).expect("a recorded run should be parseable"),
+            None => self.runner.scenario.to_explicit(&self.settings().name(), seed),
+        };
+        // Do not shrink a hang: each run would take a minute, and shrinking needs hundreds.
+        let budget = if result.failed[0].check == HANG_CHECK {
+            0
+        } else {
+            shrink_budget_ms(result.simulated_ms).expect("the shrink budget was validated before the first run")
+        };
+        let stem = format!("{}-{seed}", self.settings().location.function);
+        // Derive the name from the scenario so that the next invocation finds the file.
+        let file = file_name_with_hash(&format!("{stem}-shrunk"), &self.runner.scenario.to_toml());
+        let file = self.runner.output_dir.join(file);
+        let limits = ShrinkLimits { jobs, simulated_ms: budget };
+        let shrunk = (budget > 0).then(|| self.minimize(&recorded, &result.failed[0].check, &file, &limits)).flatten();
+        let (minimized, output) = match shrunk {
+            Some((shrunk, is_cached)) => {
+                let text = shrunk.scenario.to_toml();
+                // Rerun the minimized scenario to obtain its operations, which the shrinker does not keep.
+                if let Ok(rerun) = self.runner.run(RunInput::Explicit(&shrunk.scenario), CaptureOptions::default()) {
+                    (result.table, result.attempts) = (rerun.table, rerun.attempts);
+                }
+                (Some(MinimizedRun { file: file.clone(), shrunk, is_cached, budget_s: budget / 1000 }), (file, text))
+            }
+            // If the failure does not reproduce, it cannot be minimized. Save the full run.
+            None => {
+                let text = recorded.to_toml();
+                (None, (self.runner.output_dir.join(file_name_with_hash(&stem, &text)), text))
+            }
+        };
+        // If the file cannot be written, the run can still be reproduced from its seed.
+        let written = write_atomic(&output.0, &output.1);
+        let minimized = minimized.filter(|_| written.is_ok());
+        let saved = self.save_regression(&output.0, &output.1);
+        FailingRun { origin, result, minimized, saved }
+    }
+
+    /// Minimizes a run, reusing `file` if it still fails and `SCHISM_SHRINK` is unset. The flag is `true` if the file
+    /// was reused.
+    fn minimize(
+        &self,
+        recorded: &Scenario,
+        check: &str,
+        file: &Path,
+        limits: &ShrinkLimits,
+    ) -> Option<(ShrinkResult, bool)> {
+        let oracle = HarnessOracle { runner: self.runner.clone(), progress: &self.progress };
+        let text = std::fs::read_to_string(file).ok();
+        let cached = text.and_then(|text| Scenario::parse("the minimized run", &text).ok());
+        if let Some(cached) = cached.filter(|_| std::env::var_os(SHRINK_VAR).is_none())
+            && let Ok(shrunk) =
+                recheck_minimized(&cached, ScenarioSize::from_scenario(recorded), check, &oracle, limits)
+        {
+            return Some((shrunk, true));
+        }
+        Some((shrink(recorded, check, &oracle, limits).ok()?, false))
+    }
+
+    /// Saves a run as a regression if `SCHISM_SAVE` is set.
+    fn save_regression(&self, written: &Path, text: &str) -> Option<Result<PathBuf, String>> {
+        if std::env::var(SAVE_VAR).map_or(true, |value| value == "0") {
+            return None;
+        }
+        if std::env::var_os("CI").is_some() {
+            return Some(Err(format!("{SAVE_VAR} writes to the source tree, which is disabled when CI is set")));
+        }
+        let dir = Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR);
+        let path = dir.join(written.file_name().expect("the path should have a file name"));
+        Some(write_atomic(&path, text).map(|()| path).map_err(|error| error.to_string()))
+    }
+}
+
+/// Returns the shrink budget for a run of `run_ms`, in simulated milliseconds. A budget of 0 disables shrinking.
+fn shrink_budget_ms(run_ms: u64) -> Result<u64, String> {
+    let default_ms = MIN_SHRINK_BUDGET_MS.max(run_ms.saturating_mul(MIN_SHRINK_BUDGET_RUNS));
+    let Ok(text) = std::env::var(SHRINK_VAR) else { return Ok(default_ms) };
+    let seconds = text.parse::<u64>().map_err(|_| {
+        format!(
+            "invalid {SHRINK_VAR} value `{text}`: expected a budget in simulated seconds (default {}), or 0 to disable \
+         shrinking",
+            default_ms / 1000
+        )
+    })?;
+    Ok(seconds.saturating_mul(1000))
+}
+
+/// Returns the number of concurrent runs. Defaults to 1, because `cargo test` already runs tests in parallel.
+fn jobs() -> Result<usize, String> {
+    match std::env::var(JOBS_VAR) {
+        Err(_) => Ok(1),
+        Ok(text) => match text.parse() {
+            Ok(jobs) if jobs > 0 => Ok(jobs),
+            _ => Err(format!("invalid {JOBS_VAR} value `{text}`: expected a positive integer")),
+        },
+    }
+}
+
+/// Returns `target/schism`, located relative to the test executable.
+pub(super) fn output_dir() -> PathBuf {
+    let executable = std::env::current_exe().unwrap_or_default();
+    let deps = executable.ancestors().find(|path| path.file_name().is_some_and(|name| name == "deps"));
+    let target = deps.and_then(|deps| deps.parent()?.parent());
+    target.map_or_else(|| PathBuf::from("target"), Path::to_owned).join("schism")
+}

@@ -1,0 +1,362 @@
+//! The run data embedded in an HTML report: the full trace and history, with hashes replaced by small integers.
+//!
+//! The data is columnar JSON (see [`columns`](schism_viewer::columns)), compressed with zlib and encoded as base64. A
+//! new kind of event needs only an [`event_template`], which is embedded with it.
+
+use crate::check::leadership::overlaps;
+use crate::fault::active_faults::affected_links;
+use crate::fault::model::{Fault, FaultKind};
+use crate::fault::timeline::TransitionKind;
+use crate::fault::topology::Topology;
+use crate::history::columns::MAX_TIME_NS;
+use crate::history::{Operation, OperationStatus};
+use crate::kv::{Op, Response};
+use crate::report::evidence;
+use crate::report::span_table::RequestSpanTable;
+use crate::run::compare::unmet_expectations;
+use crate::run::operation_spans::operation_timelines;
+use crate::run::{CompletedRun, OperationDifference, RunPlan, SystemComparison};
+use crate::scenario::Scenario;
+use crate::trace::{Event, EventKind, HostId, MessageId};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::write::ZlibEncoder;
+use schism_viewer::columns::{ColumnTable, HashInterner, delta_encode, split_variant};
+use schism_viewer::templates::event_template;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io::Write;
+
+/// Returns the viewer data for `runs`, compressed and base64-encoded.
+pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> String {
+    compress_to_base64(&runs_to_json(runs, comparison).to_string())
+}
+
+/// Compresses `text` with zlib and encodes it as base64. The viewer's `inflate` function reverses this.
+///
+/// # Panics
+/// Panics if compression fails, which cannot happen for an in-memory buffer.
+pub fn compress_to_base64(text: &str) -> String {
+    let mut compressed = ZlibEncoder::new(Vec::new(), Compression::best());
+    let compressed =
+        compressed.write_all(text.as_bytes()).and_then(|()| compressed.finish()).expect("writing to a Vec cannot fail");
+    STANDARD.encode(compressed)
+}
+
+/// Returns the viewer data for `runs` as JSON.
+pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> Value {
+    let Some(first) = runs.first() else { return Value::Null };
+    let (scenario, plan) = (&first.scenario, &first.plan);
+    json!({
+        "format": 1,
+        "scenario": {
+            "name": scenario.name,
+            "title": scenario.title,
+            "story": scenario.description,
+            "duration_ns": scenario.timing.duration_ms * 1_000_000,
+            "sites": sites(scenario, &plan.world.topology),
+            "names": scenario.names,
+            "sale": scenario.workload.sale,
+        },
+        "faults": faults(plan),
+        "comparison": comparison.map(|comparison| json!({
+            "as_expected": comparison.as_expected,
+            "availability": comparison.first_availability_difference.as_ref().map(difference),
+            "safety": comparison.first_safety_difference.as_ref().map(difference),
+        })),
+        "systems": runs.iter().map(system).collect::<Vec<_>>(),
+    })
+}
+
+fn difference(found: &OperationDifference) -> Value {
+    json!({ "operation": found.operation, "sentence": evidence::describe_difference(found) })
+}
+
+fn sites(scenario: &Scenario, topology: &Topology) -> Vec<Value> {
+    let client_sites = scenario.client_sites();
+    let clients = |index| client_sites.iter().enumerate().filter(move |(_, site)| **site == index).map(|(id, _)| id);
+    let site = |(index, site): (usize, &crate::fault::topology::SiteHosts)| {
+        json!({
+            "name": site.name,
+            "nodes": site.nodes,
+            "client_host": site.clients,
+            "clients": clients(index).collect::<Vec<_>>(),
+            "witness": site.witness,
+            "standby": scenario.sites[index].standby,
+        })
+    };
+    topology.sites.iter().enumerate().map(site).collect()
+}
+
+fn faults(plan: &RunPlan) -> Vec<Value> {
+    let timeline = plan.world.timeline();
+    let fault = |(index, fault): (usize, &Fault)| {
+        // The times at which a flapping link goes up (0) or down (1).
+        let edges = timeline.transitions.iter().filter(|edge| edge.fault as usize == index);
+        let flaps = edges.filter_map(|edge| match edge.kind {
+            TransitionKind::FlapUp => Some(json!([edge.t_ns, 0])),
+            TransitionKind::FlapDown => Some(json!([edge.t_ns, 1])),
+            TransitionKind::Start | TransitionKind::End => None,
+        });
+        json!({
+            "name": fault.kind.descriptor().title,
+            "kind": fault.kind.name(),
+            "text": fault.to_string(),
+            "from_ns": fault.at_ms * 1_000_000,
+            "until_ns": fault.end_ms().map(|ms| ms.saturating_mul(1_000_000)),
+            "cut": fault.kind.is_partition(),
+            "flaps": flaps.collect::<Vec<_>>(),
+            "target": fault.kind.target().map(|target| &target.0),
+            "links": links(&fault.kind, &plan.world.topology, None),
+        })
+    };
+    plan.faults().iter().enumerate().map(fault).collect()
+}
+
+/// Returns the directed links that a partition blocks, or an empty list for other kinds of fault.
+fn links(kind: &FaultKind, topology: &Topology, resolved: Option<HostId>) -> Vec<(HostId, HostId)> {
+    if kind.is_partition() { affected_links(kind, topology, resolved) } else { Vec::new() }
+}
+
+fn system(run: &CompletedRun) -> Value {
+    let mut hashes = HashInterner::default();
+    let (faults, topology) = (run.plan.faults(), &run.plan.world.topology);
+    // If a fault targets a role, its links are known only after it has started.
+    let resolved = run.trace.events.iter().filter_map(|event| match event.kind {
+        EventKind::FaultBegin { fault, resolved: Some(host) } => {
+            let kind = &faults.get(fault as usize)?.kind;
+            Some(json!({ "fault": fault, "host": host, "links": links(kind, topology, Some(host)) }))
+        }
+        _ => None,
+    });
+    json!({
+        "outcome": run.outcome,
+        "because": run.scenario.expect.get(&run.outcome.system).map(|expected| &expected.because),
+        "as_expected": unmet_expectations(&run.scenario, &run.outcome).is_empty(),
+        "safety_checks": run.outcome.violations.iter().map(|found| found.check.is_safety()).collect::<Vec<_>>(),
+        "names": run.trace.names,
+        "nodes": run.trace.nodes,
+        "resolved": resolved.collect::<Vec<_>>(),
+        "events": events(run, &mut hashes),
+        "operations": operations(run, &mut hashes),
+        // In the order of the operations.
+        "lives": RequestSpanTable::from_requests(&operation_timelines(run, &run.history.operations)),
+        "overlaps": overlaps(&run.trace).iter().map(|overlap| json!({
+            "from_ns": overlap.from_ns,
+            "until_ns": overlap.until_ns,
+            "nodes": overlap.nodes.iter().collect::<Vec<_>>(),
+        })).collect::<Vec<_>>(),
+    })
+}
+
+/// Encodes all events. Times, hosts and kinds are listed in trace order, and the fields are stored in one table per
+/// event name. Events with the same name but different templates are different kinds.
+fn events(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
+    let events = &run.trace.events;
+    let unit_ns = events.iter().fold(0, |unit, event| gcd(unit, event.t_ns)).max(1);
+    let mut kinds: Vec<(String, &str)> = Vec::new();
+    let mut tables: BTreeMap<String, ColumnTable> = BTreeMap::new();
+    let mut of_kind = Vec::with_capacity(events.len());
+    let mut labels = LabelTracker::default();
+    for event in events {
+        let (name, mut fields) = split_variant(&event.kind);
+        if let Some(label) = labels.label(run, event) {
+            fields["label"] = label.into();
+        }
+        let template = event_template(&event.kind);
+        let kind = kinds.iter().position(|known| (known.0.as_str(), known.1) == (&name, template));
+        let kind = kind.unwrap_or_else(|| {
+            kinds.push((name.clone(), template));
+            kinds.len() - 1
+        });
+        of_kind.push(kind);
+        tables.entry(name).or_default().push(&fields);
+    }
+    let tables: BTreeMap<_, _> = tables.iter().map(|(name, table)| (name, table.encode(hashes))).collect();
+    json!({
+        "unit_ns": unit_ns,
+        "t": delta_encode(events.iter().map(|event| Some((event.t_ns / unit_ns) as i64))),
+        "host": events.iter().map(|event| event.host).collect::<Vec<_>>(),
+        "kind": of_kind,
+        "kinds": kinds.iter().map(|(name, text)| json!({ "name": name, "words": text })).collect::<Vec<_>>(),
+        "tables": tables,
+    })
+}
+
+/// Looks up the system-specific labels of roles and messages. A message's label also applies when it is delivered or
+/// dropped.
+#[derive(Default)]
+struct LabelTracker<'a>(BTreeMap<MessageId, &'a str>);
+
+impl<'a> LabelTracker<'a> {
+    fn label(&mut self, run: &'a CompletedRun, event: &Event) -> Option<&'a str> {
+        match event.kind {
+            EventKind::Send { message, .. } => {
+                let label = run.trace.labels.get(event)?;
+                self.0.insert(message, label);
+                Some(label)
+            }
+            EventKind::Deliver { message, .. }
+            | EventKind::Discard { message, .. }
+            | EventKind::Drop { message, .. } => self.0.get(&message).copied(),
+            _ => run.trace.labels.get(event),
+        }
+    }
+}
+
+fn gcd(a: u64, b: u64) -> u64 {
+    if b == 0 { a } else { gcd(b, a % b) }
+}
+
+fn operations(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
+    let mut table = ColumnTable::default();
+    run.history.operations.iter().for_each(|operation| table.push(&row(operation)));
+    table.encode(hashes)
+}
+
+/// Converts an operation to a table row. `value` is the written value and `found` is the observed value.
+fn row(operation: &Operation) -> Value {
+    let (kind, value, expected) = match operation.op {
+        Op::Get { .. } => ("get", None, None),
+        Op::Put { value, .. } => ("put", Some(value), None),
+        Op::Delete { .. } => ("delete", None, None),
+        Op::Cas { expected, new, .. } => ("cas", Some(new), expected),
+    };
+    let (status, by) = match operation.status {
+        OperationStatus::Ok { by, .. } => ("ok", by),
+        OperationStatus::Fail => ("fail", None),
+        OperationStatus::Info => ("info", None),
+    };
+    let (result, found) = match operation.outcome() {
+        Some(Response::Value(found)) => (Some("value"), found),
+        Some(Response::Done) => (Some("done"), None),
+        Some(Response::Swapped) => (Some("swapped"), None),
+        Some(Response::Mismatch { found }) => (Some("mismatch"), found),
+        Some(Response::Unmatched) => (Some("unmatched"), None),
+        None => (None, None),
+    };
+    json!({
+        "id": operation.id,
+        "client": operation.client,
+        "session": operation.tag.session,
+        "sequence": operation.tag.sequence,
+        "op": kind,
+        "key": operation.key(),
+        "value": value,
+        "expected": expected,
+        "planned_ns": operation.planned_ns,
+        "start_ns": operation.start_ns,
+        // An operation that was in flight when the run was aborted has no end time.
+        "end_ns": (operation.end_ns < MAX_TIME_NS).then_some(operation.end_ns),
+        "status": status,
+        "result": result,
+        "found": found,
+        "by": by.map(|by| by.node),
+        "term": by.map(|by| by.term),
+        "attempts": operation.attempts,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::fixtures;
+    use crate::run::compare::compare_runs;
+    use flate2::read::ZlibDecoder;
+    use std::io::Read;
+
+    fn decode(text: &str) -> Value {
+        let mut uncompressed = String::new();
+        ZlibDecoder::new(&STANDARD.decode(text).unwrap()[..]).read_to_string(&mut uncompressed).unwrap();
+        serde_json::from_str(&uncompressed).unwrap()
+    }
+
+    fn undelta(column: &Value) -> Vec<Option<i64>> {
+        let mut last = 0;
+        let mut add = |delta: i64| {
+            last += delta;
+            last
+        };
+        column.as_array().unwrap().iter().map(|delta| delta.as_i64().map(&mut add)).collect()
+    }
+
+    fn sample_comparison() -> (Vec<CompletedRun>, SystemComparison) {
+        let scenario = fixtures::scenario();
+        let runs = ["raft", "dual-primary"].map(|system| fixtures::run(&scenario, system, 7)).to_vec();
+        (runs.clone(), compare_runs(&scenario, runs))
+    }
+
+    #[test]
+    fn all_trace_events_are_embedded() {
+        let (runs, comparison) = sample_comparison();
+        let data = decode(&encode_runs(&runs, Some(&comparison)));
+        for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
+            let embedded = &system["events"];
+            let unit = embedded["unit_ns"].as_i64().unwrap();
+            let times: Vec<_> = undelta(&embedded["t"]).into_iter().map(|t| (t.unwrap() * unit) as u64).collect();
+            assert_eq!(times, run.trace.events.iter().map(|event| event.t_ns).collect::<Vec<_>>());
+            let mut next: BTreeMap<&str, usize> = BTreeMap::new();
+            for (index, event) in run.trace.events.iter().enumerate() {
+                assert_eq!(embedded["host"][index], event.host.0);
+                let kind = &embedded["kinds"][embedded["kind"][index].as_u64().unwrap() as usize];
+                assert_eq!(kind["words"], event_template(&event.kind));
+                let kind = kind["name"].as_str().unwrap();
+                *next.entry(kind).or_default() += 1;
+                assert_eq!(kind, split_variant(&event.kind).0);
+            }
+            for (kind, rows) in next {
+                assert_eq!(embedded["tables"][kind]["rows"], rows, "{kind}");
+            }
+            let keys = undelta(&embedded["tables"]["acknowledge"]["columns"]["key"]["numbers"]);
+            let recorded = run.trace.events.iter().filter_map(|event| match event.kind {
+                EventKind::Acknowledge { key, .. } => Some(Some(i64::from(key.0))),
+                _ => None,
+            });
+            assert_eq!(keys, recorded.collect::<Vec<_>>());
+        }
+    }
+
+    #[test]
+    fn unfinished_operation_has_no_end_time() {
+        let (mut runs, _) = sample_comparison();
+        runs[0].history.operations[1].end_ns = u64::MAX;
+        let ends = undelta(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
+        assert_eq!((ends[0], ends[1]), (Some(2_005_000_000), None));
+    }
+
+    #[test]
+    fn all_history_operations_are_embedded() {
+        let (runs, comparison) = sample_comparison();
+        let data = decode(&encode_runs(&runs, Some(&comparison)));
+        for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
+            let columns = &system["operations"]["columns"];
+            let history = &run.history.operations;
+            let recorded = |field: fn(&Operation) -> Option<i64>| history.iter().map(field).collect::<Vec<_>>();
+            let embedded = |name: &str| undelta(&columns[name]["numbers"]);
+            assert_eq!(embedded("id"), recorded(|operation| Some(i64::from(operation.id))));
+            assert_eq!(embedded("end_ns"), recorded(|operation| Some(operation.end_ns as i64)));
+            assert_eq!(
+                embedded("found"),
+                recorded(|operation| operation.observed_value().flatten().map(|found| found as i64))
+            );
+            assert_eq!(embedded("by"), recorded(|operation| operation.acknowledger().map(|by| i64::from(by.node.0))));
+            assert_eq!(system["outcome"], serde_json::to_value(&run.outcome).unwrap());
+        }
+        // The spans of each operation add up to its latency.
+        for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
+            let rows = system["lives"]["rows"].as_array().unwrap();
+            assert_eq!(rows.len(), run.history.operations.len());
+            for (row, operation) in rows.iter().zip(&run.history.operations) {
+                let row: Vec<u64> =
+                    row.as_array().unwrap().iter().map(|field| field.as_i64().unwrap() as u64).collect();
+                assert_eq!((row[0], row[1]), (operation.planned_ns / 1000, operation.end_ns / 1000));
+                assert_eq!(row[3..].chunks(2).map(|span| span[1]).sum::<u64>(), row[1] - row[0], "{operation:?}");
+            }
+        }
+        assert_eq!(data["comparison"]["safety"]["operation"], 267);
+        assert_eq!(data["faults"][0]["cut"], true);
+        // 4 hosts in west times 3 in east, in both directions.
+        assert_eq!(data["faults"][0]["links"].as_array().unwrap().len(), 24);
+    }
+}

@@ -1,0 +1,71 @@
+//! A compact encoding of request spans for the HTML viewer, in microseconds. Spans are contiguous, so only their
+//! durations are stored.
+
+use crate::run::request_spans::{RequestTimeline, SpanKind};
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The requests of one run and their spans, encoded for the HTML viewer.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct RequestSpanTable {
+    /// The distinct span categories and labels.
+    whats: Vec<(SpanKind, String)>,
+    /// One row per request: the start time; the end time or -1; 1 if served, 0 if not, or -1 if unknown; and then the
+    /// label index and duration of each span.
+    rows: Vec<Vec<i64>>,
+}
+
+impl RequestSpanTable {
+    /// Encodes `requests`, which should be in chronological order.
+    pub fn from_requests(requests: &[RequestTimeline]) -> RequestSpanTable {
+        let mut known: BTreeMap<(SpanKind, &str), i64> = BTreeMap::new();
+        let mut whats = Vec::new();
+        let mut rows = Vec::new();
+        for request in requests {
+            let mut row = row_header(request).to_vec();
+            for span in &request.spans {
+                let next = whats.len() as i64;
+                let index = *known.entry((span.kind, span.label.as_str())).or_insert(next);
+                if index == next {
+                    whats.push((span.kind, span.label.clone()));
+                }
+                // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
+                row.extend([index, to_micros(span.until_ns) - to_micros(span.from_ns)]);
+            }
+            rows.push(row);
+        }
+        RequestSpanTable { whats, rows }
+    }
+}
+
+fn to_micros(ns: u64) -> i64 {
+    (ns / 1000) as i64
+}
+
+fn row_header(request: &RequestTimeline) -> [i64; 3] {
+    [to_micros(request.at_ns), request.ended_ns.map_or(-1, to_micros), request.served.map_or(-1, i64::from)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::request_spans::RequestSpan;
+
+    #[test]
+    fn rounded_spans_add_up_to_the_rounded_latency() {
+        let span = |kind, label: &str, from_ns, until_ns| RequestSpan { kind, label: label.into(), from_ns, until_ns };
+        let spans = vec![
+            span(SpanKind::Distance, "there", 1_500, 3_900),
+            span(SpanKind::Queueing, "queue", 3_900, 7_100),
+            span(SpanKind::Distance, "there", 7_100, 9_999),
+        ];
+        let table = RequestSpanTable::from_requests(&[
+            RequestTimeline::new(1_500, Some(9_999), true, spans),
+            RequestTimeline::new(12_000, None, false, Vec::new()),
+        ]);
+        assert_eq!(table.whats, [(SpanKind::Distance, "there".to_owned()), (SpanKind::Queueing, "queue".to_owned())]);
+        assert_eq!(table.rows, [vec![1, 9, 1, 0, 2, 1, 4, 0, 2], vec![12, -1, 0]]);
+        let spans: i64 = table.rows[0][3..].chunks(2).map(|span| span[1]).sum();
+        assert_eq!(spans, table.rows[0][1] - table.rows[0][0]);
+    }
+}

@@ -1,0 +1,429 @@
+//! Finds the majorities that stayed connected despite faults, their duration, and the clients that could reach them.
+//!
+//! Connectivity is derived from the active faults. The trace supplies only the leaders, because clients that cannot
+//! reach the leader cannot be served. In a connected majority, all nodes are running with healthy disks and clocks, and
+//! every pair communicates in both directions with normal latency and loss. Effects too small to trigger a timeout,
+//! such as slight latency or realistic clock drift, are ignored.
+
+use super::fault_spans::fault_spans;
+use crate::check::connected_majority::ConnectedMajority;
+use crate::check::leadership::tenures;
+use crate::fault::active_faults::{ActiveFaults, ClockState, DiskState, LinkState, LinkStatus, ProcessState};
+use crate::fault::effect::TargetResolver;
+use crate::fault::message_chaos::MessageChaos;
+use crate::fault::model::Fault;
+use crate::fault::topology::TargetRole;
+use crate::sim::SimulationSpec;
+use crate::trace::{HostId, HostSet, MessageKind, Trace};
+use std::collections::BTreeMap;
+
+/// The maximum number of node sets examined per search. A seven-node cluster needs only a few. A cluster with dozens of
+/// nodes and random partitions may exceed the limit, in which case it is not checked.
+const MAX_SETS_EXAMINED: u32 = 1_000;
+
+/// A delay is negligible if it is less than the shortest timeout divided by this value.
+pub(crate) const NEGLIGIBLE_DELAY_DIVISOR: u64 = 20;
+/// The largest negligible clock drift, message loss or duplication rate, in parts per million.
+const NEGLIGIBLE_PPM: u32 = 1_000;
+
+/// The healthy nodes and links during an interval in which the active faults do not change.
+#[derive(Debug, Clone)]
+struct Connectivity {
+    from_ns: u64,
+    /// For each healthy node, the healthy nodes that it is connected to, including itself. Indexed by [`HostId`].
+    links: Vec<HostSet>,
+    /// The nodes that each client host reaches. Empty if it cannot reach a leader.
+    clients: Vec<(HostId, HostSet)>,
+    /// Every voter set requested so far. A membership change takes time and may never complete, so any of them may be
+    /// in effect.
+    voters: Vec<HostSet>,
+}
+
+/// Returns the majorities that stayed connected for longer than `min_ns`, between the start of the first fault and the
+/// end of the last fault or of the workload.
+///
+/// If several majorities are connected at the same time, one is returned. Delays of up to `slack_ns` are ignored.
+pub(crate) fn find(world: &SimulationSpec, trace: &Trace, min_ns: u64, slack_ns: u64) -> Vec<ConnectedMajority> {
+    let (timeline, load_ns) = (world.timeline(), world.duration_ms * 1_000_000);
+    let last_ns = timeline.last_end_ns().filter(|_| world.schedule.all_faults_end()).unwrap_or(load_ns);
+    if timeline.first_start_ns().is_none_or(|first_ns| first_ns + min_ns >= last_ns) {
+        return Vec::new();
+    }
+    let intervals = connectivity_intervals(world, trace, slack_ns);
+    let mut found = Vec::new();
+    let mut first = 0;
+    while let Some(start) = intervals.get(first) {
+        let (mut common, mut connected, mut end) = (start.clone(), start.majority(), first + 1);
+        while let Some(next) = intervals.get(end).filter(|_| connected.is_some()) {
+            common = common.intersect(next);
+            let Some(still) = common.majority() else { break };
+            (connected, end) = (Some(still), end + 1);
+        }
+        let until_ns = intervals.get(end).map_or(last_ns, |next| next.from_ns.min(last_ns));
+        if let Some((nodes, clients)) = connected.filter(|_| until_ns > start.from_ns + min_ns) {
+            found.push(ConnectedMajority { nodes, clients, from_ns: start.from_ns, until_ns });
+        }
+        // The next majority survives the change that ended this one, and may have started earlier.
+        first = end;
+        let Some(mut common) = intervals.get(end).cloned() else { break };
+        while common.majority().is_some() {
+            common = common.intersect(&intervals[first - 1]);
+            first -= 1;
+        }
+        first = if first < end { first + 1 } else { end };
+    }
+    found
+}
+
+/// Returns the connectivity of each interval between fault changes, starting at the first fault.
+fn connectivity_intervals(world: &SimulationSpec, trace: &Trace, slack_ns: u64) -> Vec<Connectivity> {
+    let Ok(mut active) = world.initial_fault_state() else { return Vec::new() };
+    let spans = fault_spans(trace);
+    let tenures = tenures(trace);
+    let leaders_during = |from_ns: u64, until_ns: u64| -> HostSet {
+        let during = tenures.iter().filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
+        during.map(|tenure| tenure.node).collect()
+    };
+    let mut voters = vec![active.voters()];
+    let mut intervals: Vec<Connectivity> = Vec::new();
+    let mut writes = SlowWrites::default();
+    let timeline = world.timeline();
+    let mut edges = timeline.transitions.iter().peekable();
+    let mut now_ns = 0;
+    while let Some(next_ns) = edges.peek().map(|edge| edge.t_ns).into_iter().chain(writes.next_end_ns(now_ns)).min() {
+        now_ns = next_ns;
+        while let Some(edge) = edges.next_if(|edge| edge.t_ns == now_ns) {
+            active.apply(edge, spans.get(&(edge.fault as usize)).and_then(|span| span.resolved));
+        }
+        if !voters.contains(&active.voters()) {
+            voters.push(active.voters());
+        }
+        writes.update(&active, now_ns);
+        let until_ns = edges.peek().map_or(u64::MAX, |edge| edge.t_ns);
+        intervals.push(Connectivity::new(
+            &active,
+            now_ns,
+            &voters,
+            &writes,
+            slack_ns,
+            leaders_during(now_ns, until_ns),
+        ));
+    }
+    intervals
+}
+
+/// Describes the node that was leader throughout `from_ns..until_ns` while it had a disk fault, if there is one.
+pub(crate) fn describe_faulty_leader(
+    world: &SimulationSpec,
+    trace: &Trace,
+    from_ns: u64,
+    until_ns: u64,
+) -> Option<String> {
+    let leader =
+        tenures(trace).into_iter().find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?.node;
+    let (topology, spans) = (&world.topology, fault_spans(trace));
+    let affects_leader_disk = |(at, fault): &(usize, &Fault)| {
+        let resolver = TargetResolver { topology, role_holder: spans.get(at).and_then(|span| span.resolved) };
+        fault.kind.is_disk()
+            && fault.at_ms * 1_000_000 <= from_ns
+            && fault.end_ms().is_none_or(|ends_ms| ends_ms * 1_000_000 >= until_ns)
+            && fault.kind.effect(&resolver).nodes().contains(leader)
+    };
+    let (_, fault) = world.schedule.faults.iter().enumerate().find(affects_leader_disk)?;
+    let name = topology.name(leader);
+    let kind = TargetRole::ALL.iter().fold(fault.kind.clone(), |kind, role| kind.with_role(*role, name));
+    Some(format!("{name} was the leader throughout, despite a fault: {kind}"))
+}
+
+/// Tracks writes started on a slow disk, which remain slow after the fault ends.
+#[derive(Default)]
+struct SlowWrites {
+    /// The extra latency of a write started now, by node.
+    extra_ns: BTreeMap<HostId, u64>,
+    /// The completion time of the last write that started while the disk was slower, by node.
+    end_ns: BTreeMap<HostId, u64>,
+}
+
+impl SlowWrites {
+    fn update(&mut self, active: &ActiveFaults, now_ns: u64) {
+        for node in active.topology().node_ids() {
+            let extra_ns = active.disk(node).extra_ns;
+            let before_ns = self.extra_ns.insert(node, extra_ns).unwrap_or(0);
+            if active.process(node).is_down() {
+                self.end_ns.remove(&node);
+            } else if before_ns > extra_ns {
+                let end_ns = self.end_ns.entry(node).or_default();
+                *end_ns = (now_ns + before_ns).max(*end_ns);
+            }
+        }
+    }
+
+    fn next_end_ns(&self, after_ns: u64) -> Option<u64> {
+        self.end_ns.values().copied().filter(|end_ns| *end_ns > after_ns).min()
+    }
+
+    /// Returns `true` if `node` may still be waiting for a slow write for longer than `slack_ns`.
+    fn is_delayed(&self, node: HostId, now_ns: u64, slack_ns: u64) -> bool {
+        self.end_ns.get(&node).is_some_and(|end_ns| *end_ns > now_ns + slack_ns)
+    }
+}
+
+/// Returns the hosts in `among` that can communicate with `host` in both directions, including `host` itself.
+fn reached(host: HostId, among: HostSet, passes: impl Fn(HostId, HostId) -> bool) -> HostSet {
+    among.iter().filter(|other| *other == host || passes(host, *other) && passes(*other, host)).collect()
+}
+
+/// Returns `true` if `nodes` contains a majority of every voter set.
+fn is_majority(nodes: HostSet, voters: &[HostSet]) -> bool {
+    voters.iter().all(|voters| nodes.intersection(*voters).len() * 2 > voters.len())
+}
+
+/// Returns `true` if `chaos` is at most negligibly worse than `baseline`.
+fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u64) -> bool {
+    let delay_ms = |chaos: MessageChaos| chaos.jitter_ms + if chaos.reorder_ppm > 0 { chaos.reorder_ms } else { 0 };
+    chaos.loss_ppm <= baseline.loss_ppm + NEGLIGIBLE_PPM
+        && chaos.duplicate_ppm <= baseline.duplicate_ppm + NEGLIGIBLE_PPM
+        && (chaos.reorder_ppm <= baseline.reorder_ppm + NEGLIGIBLE_PPM
+            || delay_ms(chaos) * 1_000_000 <= delay_ms(baseline) * 1_000_000 + slack_ns)
+        && chaos.jitter_ms * 1_000_000 <= baseline.jitter_ms * 1_000_000 + slack_ns
+}
+
+impl Connectivity {
+    /// Computes the connectivity under `initial_fault_state`. `leaders_in_interval` holds the nodes that were leader
+    /// before the next change.
+    fn new(
+        active: &ActiveFaults,
+        from_ns: u64,
+        voters: &[HostSet],
+        writes: &SlowWrites,
+        slack_ns: u64,
+        leaders_in_interval: HostSet,
+    ) -> Connectivity {
+        let topology = active.topology();
+        let is_normal = |from: HostId, to: HostId| {
+            let is_baseline =
+                |kind: &MessageKind| is_negligibly_worse(active.chaos(from, to, *kind), active.baseline(), slack_ns);
+            let link = active.link(from, to);
+            link.extra_ns <= slack_ns
+                && LinkState { extra_ns: 0, ..link } == LinkState::default()
+                && MessageKind::ALL.iter().all(is_baseline)
+        };
+        let is_open = |from: HostId, to: HostId| matches!(active.link(from, to).status(), LinkStatus::Open { .. });
+        let is_healthy = |node: &HostId| {
+            let (disk, ClockState { offset_ns, drift_ppm }) = (active.disk(*node), active.clock(*node));
+            active.process(*node) == ProcessState::Running
+                && disk.extra_ns <= slack_ns
+                && !writes.is_delayed(*node, from_ns, slack_ns)
+                && DiskState { extra_ns: 0, ..disk } == DiskState::default()
+                && offset_ns.unsigned_abs() <= slack_ns
+                && drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM)
+        };
+        let alive: HostSet = topology.node_ids().filter(|node| !active.process(*node).is_down()).collect();
+        let healthy: HostSet = alive.iter().filter(is_healthy).collect();
+        let mut links = vec![HostSet::EMPTY; topology.host_count()];
+        for node in healthy.iter() {
+            links[node.index()] = reached(node, healthy, is_normal);
+        }
+        // Any node that reaches a majority can remain leader, so the system is not required to serve clients that
+        // cannot reach it.
+        let followed = |node: &HostId| is_majority(reached(*node, alive, is_open), voters);
+        let leaders: HostSet = leaders_in_interval.intersection(alive).iter().filter(followed).collect();
+        let clients = topology.all_clients().iter().map(|client| {
+            let nodes = reached(client, alive, is_normal);
+            (client, if leaders.difference(nodes).is_empty() { nodes } else { HostSet::EMPTY })
+        });
+        Connectivity { from_ns, links, clients: clients.collect(), voters: voters.to_vec() }
+    }
+
+    /// Returns the connectivity common to both intervals.
+    fn intersect(&self, other: &Connectivity) -> Connectivity {
+        let links = self.links.iter().zip(&other.links).map(|(one, other)| one.intersection(*other)).collect();
+        let both = self.clients.iter().zip(&other.clients);
+        let clients = both.map(|((client, one), (_, other))| (*client, one.intersection(*other))).collect();
+        let later = if self.from_ns > other.from_ns { self } else { other };
+        Connectivity { from_ns: later.from_ns, links, clients, voters: later.voters.clone() }
+    }
+
+    /// Returns a fully connected majority that some client host reaches, and all client hosts that reach it.
+    fn majority(&self) -> Option<(HostSet, HostSet)> {
+        let healthy =
+            (0u16..).map(HostId).zip(&self.links).filter(|(_, links)| !links.is_empty()).map(|(node, _)| node);
+        let healthy: HostSet = healthy.collect();
+        let mut sets = MAX_SETS_EXAMINED;
+        let mut reaches: Vec<HostSet> = self.clients.iter().map(|(_, nodes)| nodes.intersection(healthy)).collect();
+        // Try the clients that reach the most nodes first.
+        reaches.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
+        let nodes = reaches.into_iter().find_map(|nodes| self.find_majority_in(nodes, &mut sets))?;
+        let clients = self.clients.iter().filter(|(_, reached)| nodes.difference(*reached).is_empty());
+        Some((nodes, clients.map(|(client, _)| *client).collect()))
+    }
+
+    /// Searches `nodes` for a fully connected majority. For a disconnected pair, it tries removing each side.
+    fn find_majority_in(&self, nodes: HostSet, sets_left: &mut u32) -> Option<HostSet> {
+        *sets_left = sets_left.checked_sub(1)?;
+        if !is_majority(nodes, &self.voters) {
+            return None;
+        }
+        let unreachable_from = |node: HostId| nodes.difference(self.links[node.index()]);
+        let least_connected = nodes.iter().max_by_key(|node| unreachable_from(*node).len())?;
+        if unreachable_from(least_connected).is_empty() {
+            return Some(nodes);
+        }
+        let without = self.find_majority_in(nodes.difference(HostSet::singleton(least_connected)), sets_left);
+        without.or_else(|| self.find_majority_in(nodes.difference(unreachable_from(least_connected)), sets_left))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::{RunOptions, System, plan, run};
+    use crate::scenario::Scenario;
+    use crate::trace::{Event, EventKind, KeyScope, Role};
+
+    /// Returns the interval, nodes and number of client hosts of each connected majority, for sites of three and two
+    /// nodes.
+    fn majorities(faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
+        majorities_with_leader(None, faults, min_ms)
+    }
+
+    /// Like `majorities`, with the given node as leader.
+    fn majorities_with_leader(leader: Option<u16>, faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
+        let text = format!(
+            r#"
+version = 1
+name = "faults"
+title = "Faults"
+sites = [{{ name = "east", nodes = 3, clients = 3 }}, {{ name = "west", nodes = 2, clients = 3 }}]
+faults = [{faults}]"#
+        );
+        let world = build_plan(&Scenario::parse("faults", &text).unwrap(), 1).world;
+        let leads = EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 };
+        let leads = leader.map(|node| Event { t_ns: 0, host: HostId(node), seq: 0, kind: leads });
+        let end = Event { t_ns: 30_000_000_000, host: HostId::WORLD, seq: 0, kind: EventKind::FaultEnd { fault: 0 } };
+        let trace = Trace { events: leads.into_iter().chain([end]).collect(), ..Trace::default() };
+        let all = find(&world, &trace, min_ms * 1_000_000, 25_000_000);
+        let ms = |ns: u64| ns / 1_000_000;
+        all.iter().map(|one| (ms(one.from_ns), ms(one.until_ns), one.nodes.to_string(), one.clients.len())).collect()
+    }
+
+    const PARTITION: &str = r#"{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = [["east"], ["west"]] }"#;
+
+    fn east(from_ms: u64, until_ms: u64) -> [(u64, u64, String, usize); 1] {
+        [(from_ms, until_ms, "n1, n2, n3".to_owned(), 1)]
+    }
+
+    #[test]
+    fn majority_side_of_partition_is_connected_to_its_clients() {
+        assert_eq!(majorities(PARTITION, 5000), east(2000, 11_000));
+        assert_eq!(majorities(PARTITION, 9000), [], "the majority must last longer than the minimum");
+        assert_eq!(majorities("", 0), [], "there are no faults");
+    }
+
+    #[test]
+    fn only_faults_within_the_majority_end_it() {
+        let with = |fault: &str| majorities(&format!("{PARTITION}, {{ at_ms = 4000, for_ms = 1000, {fault} }}"), 4000);
+        assert_eq!(with(r#"fault = "kill", target = "n5""#), east(2000, 11_000));
+        let within = [
+            r#"fault = "pause", target = "n2""#,
+            r#"fault = "clock", target = "n2", drift_ppm = -1001"#,
+            r#"fault = "clock", target = "n2", offset_ms = -26"#,
+            r#"fault = "one_way", from = ["n1"], to = ["n2"]"#,
+            r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 26"#,
+            r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm = 1001"#,
+            r#"fault = "messages", from = ["n1"], to = ["n2"], jitter_ms = 26"#,
+            r#"fault = "partition", groups = [["n2"], ["east.clients"]]"#,
+        ];
+        for fault in within {
+            assert_eq!(with(fault), east(5000, 11_000), "{fault}");
+        }
+        // Writes started on the slow disk finish after the fault ends.
+        assert_eq!(with(r#"fault = "slow_disk", target = "n2", extra_ms = 900"#), east(5900, 11_000));
+        let negligible = [
+            r#"fault = "slow_disk", target = "n2", extra_ms = 25"#,
+            r#"fault = "clock", target = "n2", drift_ppm = 10, offset_ms = 5"#,
+            r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 25"#,
+            r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm = 5, duplicate_ppm = 5, jitter_ms = 1"#,
+        ];
+        for fault in negligible {
+            assert_eq!(with(fault), east(2000, 11_000), "{fault}");
+        }
+    }
+
+    #[test]
+    fn overlapping_majorities_are_both_found() {
+        let away = |node: &str, at_ms: u64| {
+            format!(
+                r#"{{ at_ms = {at_ms}, for_ms = 6000, fault = "isolate", target = "{node}", from_clients = true }}"#
+            )
+        };
+        let both = majorities(&[away("n1", 1000), away("n2", 6000), away("n3", 11_000)].join(", "), 8000);
+        let nodes = |at: usize| (both[at].0, both[at].1, both[at].2.as_str());
+        assert_eq!((nodes(0), nodes(1), both.len()), ((1000, 11_000, "n3, n4, n5"), (7000, 17_000, "n1, n4, n5"), 2));
+    }
+
+    #[test]
+    fn majority_must_cover_every_requested_voter_set() {
+        let with = |voters: &str| {
+            let members = format!(r#"{{ at_ms = 1000, for_ms = 500, fault = "membership", voters = [{voters}] }}"#);
+            majorities(&format!("{members}, {PARTITION}"), 5000).len()
+        };
+        assert_eq!((with(r#""n1", "n2", "n4""#), with(r#""n3", "n4", "n5""#)), (1, 0));
+    }
+
+    #[test]
+    fn clients_must_reach_the_whole_majority_and_the_leader() {
+        let hide = |node: &str| {
+            let groups = format!(r#"[["{node}"], ["east.clients", "west.clients"]]"#);
+            format!(r#"{{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = {groups} }}"#)
+        };
+        let rest = [(2000, 11_000, "n2, n3, n4, n5".to_owned(), 2)];
+        assert_eq!(majorities(&hide("n1"), 5000), rest);
+        assert_eq!(majorities_with_leader(Some(2), &hide("n1"), 5000), rest);
+        assert_eq!(
+            majorities_with_leader(Some(1), &hide("n1"), 5000),
+            [],
+            "clients are redirected to the unreachable leader"
+        );
+        assert_eq!(majorities(&format!("{PARTITION}, {}", hide("n1")), 5000), [], "n1 is required for a majority");
+    }
+
+    /// In Jepsen's majorities ring, each node reaches a majority, but no majority is fully connected.
+    #[test]
+    fn majorities_ring_has_no_connected_majority() {
+        let ring =
+            r#"{ at_ms = 2000, for_ms = 9000, fault = "majorities_ring", order = ["n1", "n2", "n3", "n4", "n5"] }"#;
+        assert_eq!(majorities(ring, 5000), []);
+    }
+
+    /// Heartbeats do not use the disk, so no follower starts an election.
+    #[test]
+    fn slow_leader_is_reported_despite_unrelated_faults() {
+        let violations = |more: &str| {
+            let text = format!(
+                r#"
+version = 1
+name = "slow"
+title = "Slow"
+sites = [{{ name = "east", nodes = 3, clients = 5 }}, {{ name = "west", nodes = 2, clients = 5 }}]
+workload = {{ operations = 800, start_ms = 1000 }}
+timing = {{ duration_ms = 22000, heartbeat_ms = 100, election_min_ms = 500, election_max_ms = 1000, attempt_timeout_ms = 400 }}
+faults = [{{ at_ms = 5000, for_ms = 15000, fault = "slow_disk", target = "@leader", extra_ms = 300 }}{more}]"#
+            );
+            let scenario = Scenario::parse("slow", &text).unwrap();
+            let run = run(&scenario, System::RAFT, 0, &RunOptions::default()).expect("the run should complete");
+            let sentences = run.outcome.violations.into_iter().map(|violations| violations.certificate.sentence);
+            sentences.collect::<Vec<_>>().join("; ")
+        };
+        let during = |fault: &str| format!(", {{ at_ms = 5000, for_ms = 15000, {fault} }}");
+        let named = "; n1 was the leader throughout, despite a fault: disk of n1 slower by 300 ms";
+        let (alone, hidden) = (
+            violations(""),
+            violations(&during(r#"fault = "partition", groups = [["n5"], ["east.clients", "west.clients"]]"#)),
+        );
+        assert!(alone.starts_with("n2, n3, n4 and n5 were connected") && alone.ends_with(named), "{alone}");
+        assert!(hidden.starts_with("n2, n3 and n4 were connected") && hidden.ends_with(named), "{hidden}");
+        let crashes = ["n4", "n5"].map(|node| during(&format!(r#"fault = "kill", target = "{node}""#)));
+        assert_eq!(violations(&crashes.concat()), "", "without the slow node there is no majority");
+    }
+}

@@ -1,0 +1,165 @@
+//! Counters and availability metrics, computed from a run's trace, history and schedule.
+
+use super::outcome::{OperationCounts, RunCounters, SiteAvailability};
+use super::plan::RunPlan;
+use crate::fault::model::{FaultKind, Schedule};
+use crate::history::History;
+use crate::scenario::Scenario;
+use crate::trace::{EventKind, HostId, MessageId, Trace};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Counts message, link and process events.
+pub(crate) fn counters(trace: &Trace, schedule: &Schedule) -> RunCounters {
+    let mut counters = RunCounters::default();
+    // The highest frame number delivered on each directed link, and the delivery count of each frame.
+    let mut newest: BTreeMap<(HostId, HostId), u32> = BTreeMap::new();
+    let mut handled: Vec<Vec<u8>> = vec![Vec::new(); trace.names.len()];
+    // Hosts that have lost power, but whose resulting crash event has not been seen yet.
+    let mut without_power = BTreeSet::new();
+    for event in &trace.events {
+        match event.kind {
+            EventKind::Send { .. } => counters.messages_sent += 1,
+            EventKind::Drop { .. } => counters.messages_dropped += 1,
+            EventKind::Deliver { from, message, .. } => {
+                let newest = newest.entry((from, event.host)).or_default();
+                counters.messages_reordered += u64::from(message.number < *newest);
+                *newest = message.number.max(*newest);
+                counters.messages_duplicated += u64::from(count_delivery(&mut handled, message) == 2);
+            }
+            EventKind::Crash if without_power.remove(&event.host) => {}
+            EventKind::Crash => counters.crashes += 1,
+            EventKind::PowerOff { .. } => {
+                without_power.insert(event.host);
+                counters.power_losses += 1;
+            }
+            EventKind::Pause => counters.pauses += 1,
+            EventKind::FaultBegin { fault, .. } => {
+                let kind = schedule.faults.get(fault as usize).map(|fault| &fault.kind);
+                counters.partitions += u64::from(kind.is_some_and(FaultKind::is_partition));
+                counters.one_way_partitions += u64::from(kind.is_some_and(FaultKind::is_one_way_partition));
+            }
+            _ => {}
+        }
+    }
+    counters
+}
+
+/// Records a delivery of `message` and returns its total number of deliveries.
+fn count_delivery(handled: &mut [Vec<u8>], message: MessageId) -> u8 {
+    let counts = &mut handled[message.host.index()];
+    let at = message.number as usize;
+    if counts.len() <= at {
+        counts.resize(at + 1, 0);
+    }
+    counts[at] = counts[at].saturating_add(1);
+    counts[at]
+}
+
+/// Computes availability for each site and period.
+///
+/// The periods are the whole run, the time during which faults are active, and the latter without its first three
+/// maximum election timeouts. An operation is *offered* in the period for which it was scheduled, even if its client
+/// was too busy to send it. Its deadline is the scheduled time plus the operation timeout. Both are therefore the same
+/// for every system, and blocking counts the same as refusing.
+pub(crate) fn availability(scenario: &Scenario, plan: &RunPlan, history: &History) -> Vec<SiteAvailability> {
+    let (end_ns, timeline) = (plan.world.duration_ms * 1_000_000, plan.world.timeline());
+    let mut periods = vec![("run", 0, None)];
+    if let Some(first_ns) = timeline.first_start_ns() {
+        let until_ns = timeline.last_end_ns().unwrap_or(end_ns);
+        periods.push(("faults", first_ns, Some(until_ns)));
+        periods.push(("settled", first_ns + 3 * scenario.timing.election_max_ms * 1_000_000, Some(until_ns)));
+    }
+    let sites = scenario.client_sites();
+    let acked_ns: BTreeMap<u32, u64> = history
+        .operations
+        .iter()
+        .filter(|operation| operation.outcome().is_some())
+        .map(|operation| (operation.id, operation.end_ns))
+        .collect();
+    let mut rows = Vec::new();
+    for (site, spec) in scenario.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
+        for (during, from_ns, until_ns) in &periods {
+            let window = *from_ns..until_ns.unwrap_or(u64::MAX);
+            let offered = plan
+                .load
+                .script
+                .iter()
+                .filter(|op| sites.get(op.client as usize) == Some(&site) && window.contains(&(op.at_us * 1000)));
+            let mut served = OperationCounts::default();
+            for op in offered {
+                let deadline_ns = op.at_us * 1000 + plan.load.operation_timeout_ms * 1_000_000;
+                served.offered += 1;
+                *match acked_ns.get(&op.id) {
+                    Some(ns) if *ns <= deadline_ns.min(window.end) => &mut served.served_in_time,
+                    Some(_) => &mut served.late,
+                    None => &mut served.unserved,
+                } += 1;
+            }
+            rows.push(SiteAvailability {
+                site: spec.name.clone(),
+                during: (*during).to_owned(),
+                from_ms: from_ns / 1_000_000,
+                until_ms: until_ns.unwrap_or(end_ns) / 1_000_000,
+                served,
+            });
+        }
+    }
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{Operation, OperationStatus};
+    use crate::kv::{RequestId, Response};
+    use crate::report::fixtures;
+
+    #[test]
+    fn offered_operations_are_in_time_late_or_unserved() {
+        let scenario = fixtures::scenario();
+        let plan = crate::run::build_plan(&scenario, 7);
+        let script = &plan.load.script;
+        let deadline_ns = plan.load.operation_timeout_ms * 1_000_000;
+        let mut history = History::default();
+        // Cycle through four cases: exactly on time, one nanosecond late, unknown outcome, and never sent.
+        for op in script.iter().filter(|op| op.id % 4 != 3) {
+            let planned_ns = op.at_us * 1000;
+            let status = match op.id % 4 {
+                2 => OperationStatus::Info,
+                _ => OperationStatus::Ok { outcome: Response::Done, by: None },
+            };
+            let end_ns = planned_ns + deadline_ns + u64::from(op.id % 4);
+            let request_id = RequestId { session: 1, sequence: 1 };
+            let (id, client, op) = (op.id, op.client, op.op);
+            let start_ns = planned_ns;
+            history.operations.push(Operation {
+                id,
+                client,
+                tag: request_id,
+                op,
+                planned_ns,
+                start_ns,
+                end_ns,
+                status,
+                attempts: 1,
+            });
+        }
+        let rows = availability(&scenario, &plan, &history);
+        let sum = |during: &str| {
+            let mut all = OperationCounts::default();
+            rows.iter().filter(|row| row.during == during).for_each(|row| all += row.served);
+            all
+        };
+        let of = |rest: u32| script.iter().filter(|op| op.id % 4 == rest).count() as u64;
+        let run = sum("run");
+        assert_eq!((run.offered, run.served_in_time, run.late), (script.len() as u64, of(0), of(1)));
+        assert_eq!(run.unserved, of(2) + of(3));
+        for during in ["faults", "settled"] {
+            let OperationCounts { offered, served_in_time, late, unserved } = sum(during);
+            assert_eq!(offered, served_in_time + late + unserved, "{during}");
+            // An operation acknowledged only after the partition does not count as served during it.
+            assert!(late > served_in_time / 2 && served_in_time > 0 && late > offered / 4, "{during}: {late}");
+        }
+        assert_eq!((rows[1].from_ms, rows[1].until_ms), (8000, 20_000));
+    }
+}

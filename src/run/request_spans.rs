@@ -1,0 +1,62 @@
+//! The phases of a request in simulated time, from when it is offered until it completes or is abandoned. The spans are
+//! contiguous, so their durations add up to the request's latency.
+
+use serde::Serialize;
+
+/// The category of time spent in a span.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, strum::VariantArray, strum::IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum SpanKind {
+    /// Propagation delay between two hosts.
+    Distance,
+    /// Waiting in a queue behind other requests.
+    Queueing,
+    /// Processing on a host.
+    Processing,
+    /// Transmission delay: the message size divided by the bandwidth.
+    Transfer,
+    /// Waiting for a retransmission or a timeout.
+    Lost,
+    /// Waiting for the client, which is backing off or busy with an earlier request.
+    Idle,
+}
+
+/// One phase of a request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct RequestSpan {
+    /// The category.
+    pub kind: SpanKind,
+    /// A description, such as `request to n1`.
+    pub label: String,
+    /// The start time, in simulated nanoseconds.
+    pub from_ns: u64,
+    /// The end time, in simulated nanoseconds. Equal to the start time for an instantaneous event such as a cache hit.
+    pub until_ns: u64,
+}
+
+/// The timeline of a request, divided into contiguous spans.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct RequestTimeline {
+    /// The time at which the request was offered, in simulated nanoseconds.
+    pub at_ns: u64,
+    /// The time at which it completed or was abandoned, or `None` if the run ended first.
+    pub ended_ns: Option<u64>,
+    /// Whether the request was served, or `None` if this is not recorded.
+    pub served: Option<bool>,
+    /// The spans, each starting where the previous one ends.
+    pub spans: Vec<RequestSpan>,
+}
+
+impl RequestTimeline {
+    /// Creates a timeline from spans that the caller has computed.
+    pub fn new(at_ns: u64, ended_ns: Option<u64>, served: bool, spans: Vec<RequestSpan>) -> RequestTimeline {
+        RequestTimeline { at_ns, ended_ns, served: Some(served), spans }
+    }
+
+    /// Returns the latency in nanoseconds. An unfinished request is measured up to the end of its last span.
+    pub fn latency_ns(&self) -> u64 {
+        let known_ns = self.spans.last().map_or(self.at_ns, |span| span.until_ns);
+        self.ended_ns.unwrap_or(known_ns) - self.at_ns
+    }
+}

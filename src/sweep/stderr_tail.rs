@@ -1,0 +1,52 @@
+//! Captures the last lines of a child process's stderr, to explain a crash.
+
+use crate::host::lock;
+use std::collections::VecDeque;
+use std::io::{BufRead, BufReader, Read};
+use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The maximum line length in bytes. Longer lines are split.
+const MAX_LINE_BYTES: u64 = 1 << 16;
+
+/// The last lines of a stream, collected by a background thread.
+pub struct StderrTail {
+    lines: Arc<Mutex<VecDeque<String>>>,
+    /// Disconnects at the end of the stream.
+    end: Receiver<()>,
+}
+
+impl StderrTail {
+    /// Starts reading `stream`. Each line, including its line break, is passed to `filter`, and the last `max_lines`
+    /// results are kept.
+    pub fn spawn(
+        stream: impl Read + Send + 'static,
+        max_lines: usize,
+        filter: impl Fn(&str) -> Option<String> + Send + 'static,
+    ) -> StderrTail {
+        let (lines, (open, end)) = (Arc::<Mutex<VecDeque<String>>>::default(), channel());
+        let tail = StderrTail { lines: lines.clone(), end };
+        std::thread::spawn(move || {
+            let (mut reader, mut line) = (BufReader::new(stream), Vec::new());
+            while let Ok(1..) = (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
+                let kept = filter(&String::from_utf8_lossy(&line));
+                line.clear();
+                let mut lines = lock(&lines);
+                lines.extend(kept);
+                if lines.len() > max_lines {
+                    lines.pop_front();
+                }
+            }
+            drop(open);
+        });
+        tail
+    }
+
+    /// Waits for the end of the stream and returns its last lines. The wait is bounded by `timeout`, because a process that
+    /// the child started may hold the stream open.
+    pub fn lines(&self, timeout: Duration) -> Vec<String> {
+        let _ = self.end.recv_timeout(timeout);
+        lock(&self.lines).iter().cloned().collect()
+    }
+}

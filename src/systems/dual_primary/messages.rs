@@ -1,0 +1,23 @@
+//! The messages between nodes.
+
+use super::replica::Update;
+use super::shards::Claim;
+use serde::{Deserialize, Serialize};
+
+/// A liveness message. It is included in every message between nodes and in every response.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Heartbeat {
+    /// Whether the sender has caught up and can hold shards.
+    pub joined: bool,
+    /// The shards that the sender holds, or knows that the receiver holds.
+    pub claims: Vec<(u16, Claim)>,
+}
+
+/// A batch of updates for replication, or a full state for anti-entropy. The response to the latter is the receiver's
+/// full state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UpdateBatch {
+    pub heartbeat: Heartbeat,
+    /// Updates in any order.
+    pub updates: Vec<Update>,
+}

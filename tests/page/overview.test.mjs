@@ -1,0 +1,313 @@
+// Browser tests of the overview in the HTML viewer and in the playground.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { accessibilityViolations, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
+import { pagePath } from "./pages.mjs";
+
+/** The viewport sizes that the overview is designed for. */
+const SCREENS = [{ width: 1280, height: 800 }, { width: 390, height: 844 }];
+const SENTENCE = /^A 12-second partition between two data centres: Raft made one side wait and dual-primary acknowledged conflicting operations\.$/;
+
+const fixture = setUpPlayground();
+
+const VERDICT = "Raft sold no seat twice. Dual-primary sold seat 14C twice, and 1 other seat too.";
+
+const waitUntilIdle = (page) => waitUntil(page, () => !("busy" in document.documentElement.dataset), null, 120_000);
+
+/** Opens the playground and waits until the initial run is shown. Motion is reduced unless `options` overrides it. */
+async function start(engine, options = {}) {
+  const visited = await fixture.visit(engine, { viewport: SCREENS[0], reducedMotion: "reduce", ...options });
+  await waitUntilIdle(visited.page);
+  await waitUntil(visited.page, () => document.querySelectorAll(".ring").length > 0 && !document.querySelector(".caption").textContent.startsWith("Running the simulation"));
+  return visited;
+}
+
+const headline = (page) => page.locator(".headline h1").textContent();
+const caption = (page, system) => page.locator(`.ring[data-system="${system}"] .caption`).textContent();
+const waitForRedraw = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+const currentTime = (page) => page.evaluate(() => Number(document.querySelector("#time").value));
+const digests = (page) => page.locator("#verdicts li").evaluateAll((items) => items.map(({ dataset }) => dataset.digest));
+async function seek(page, ms) {
+  await page.locator("#time").fill(String(ms));
+  await waitForRedraw(page);
+}
+/** Performs an action that starts a run, and waits for the run to finish. */
+async function triggerRun(page, act) {
+  const count = await page.locator("#runs button").count();
+  await act();
+  await waitUntil(page, (before) => document.querySelectorAll("#runs button").length > before, count, 120_000);
+  await waitUntilIdle(page);
+}
+const waitBriefly = (page) => page.evaluate(() => new Promise((done) => setTimeout(done, 50)));
+
+/** Asserts that the first screen contains the two rings and the slider, and that `below` is off screen. */
+async function assertFitsScreen(page, viewport, below) {
+  const boxes = await page.locator(".ground canvas").evaluateAll((all) => all.map((item) => item.getBoundingClientRect().toJSON()));
+  const [left, right] = boxes;
+  assert.equal(boxes.length, 2);
+  assert.ok(left.top === right.top && left.right <= right.left, "side by side");
+  assert.ok(left.height > viewport.height * 0.4, `rings ${left.height} pixels high`);
+  const slider = await page.locator("#time").boundingBox();
+  assert.ok(slider.y > left.bottom && slider.y + slider.height <= viewport.height, "the slider is on the first screen, below the rings");
+  assert.ok((await page.locator(below).first().boundingBox()).y >= viewport.height, `${below} is below the fold`);
+  assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= viewport.width, "no horizontal overflow");
+}
+
+/** Asserts the headline and the captions before and during the partition. */
+async function assertPartitionCaptions(page) {
+  assert.match(await page.locator(".headline").textContent(), SENTENCE);
+  await seek(page, 5900);
+  assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["n1 is the leader.", "n1 is the leader."]);
+  await seek(page, 7203);
+  assert.match(await caption(page, "raft"), /^West and east must wait/);
+  assert.match(await caption(page, "dual-primary"), /^n1 and n3 are both leader \(split-brain\)/);
+  await seek(page, 8700);
+  assert.match(await caption(page, "raft"), /^West must wait.* n1 is a stale leader/);
+  assert.match(await caption(page, "dual-primary"), /^Conflicting acknowledgements: k\d/);
+}
+
+/** Counts the pixels of a ring that have the colour of the CSS custom property `colour`. */
+const countPixels = (page, system, colour) => page.evaluate(([name, property]) => {
+  const canvas = document.querySelector(`.ring[data-system="${name}"] canvas`);
+  const probe = Object.assign(document.createElement("canvas"), { width: 1, height: 1 }).getContext("2d");
+  probe.fillStyle = getComputedStyle(document.body).getPropertyValue(property).trim();
+  probe.fillRect(0, 0, 1, 1);
+  const [r, g, b] = probe.getImageData(0, 0, 1, 1).data;
+  const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
+  let count = 0;
+  for (let i = 0; i < data.length; i += 4) if (data[i] === r && data[i + 1] === g && data[i + 2] === b && data[i + 3] === 255) count += 1;
+  return count;
+}, [system, colour]);
+
+for (const viewport of SCREENS) {
+  for (const colorScheme of ["light", "dark"]) {
+    test(`the viewer opens with the overview, ${viewport.width} wide, ${colorScheme}`, async () => {
+      const { page, context, errors } = await openFile(fixture.browser, pagePath("split-brain"), { viewport, colorScheme, reducedMotion: "reduce" });
+      await assertFitsScreen(page, viewport, ".top");
+      await assertPartitionCaptions(page);
+      // The canvas changes too: west turns grey under Raft and gains a crown under dual-primary.
+      await seek(page, 5900);
+      const before = [await countPixels(page, "raft", "--line"), await countPixels(page, "dual-primary", "--accent")];
+      await seek(page, 7300);
+      const [grey, crown] = [await countPixels(page, "raft", "--line"), await countPixels(page, "dual-primary", "--accent")];
+      assert.ok(grey > before[0] + 1000 && crown > before[1] * 1.3, `${before} to ${[grey, crown]}`);
+      assert.deepEqual(errors, []);
+      await context.close();
+    });
+  }
+}
+
+test("the viewer plays automatically until user input, unless motion is reduced", async () => {
+  const { page, context } = await openFile(fixture.browser, pagePath("split-brain"), { viewport: SCREENS[0] });
+  const first = await currentTime(page);
+  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t + 100, first);
+  await page.keyboard.press("ArrowRight");
+  const stopped = await currentTime(page);
+  await waitBriefly(page);
+  assert.equal(await currentTime(page), stopped);
+  await context.close();
+  const still = await openFile(fixture.browser, pagePath("split-brain"), { viewport: SCREENS[0], reducedMotion: "reduce" });
+  assert.match(await caption(still.page, "dual-primary"), /^Conflicting acknowledgements/);
+  const at = await currentTime(still.page);
+  await waitBriefly(still.page);
+  assert.equal(await currentTime(still.page), at);
+  await still.context.close();
+});
+
+test("a link to a time range scrolls to the timelines", async () => {
+  const { page, context } = await openFile(fixture.browser, pagePath("split-brain"), { hash: "#t=8.45&zoom=8-9" });
+  assert.ok((await page.locator(".tour").boundingBox()).y < 200);
+  await context.close();
+});
+
+for (const viewport of SCREENS) {
+  testWithEngine(viewport.width > 1000 ? "wasm" : "native", `the playground opens with the overview, ${viewport.width} wide`, async (engine) => {
+    const { page, context, errors } = await start(engine, { viewport });
+    await assertFitsScreen(page, viewport, "#setting");
+    const lessons = await page.getByRole("link", { name: "All lessons and cases" }).boundingBox();
+    assert.ok(lessons.y >= 0 && lessons.y + lessons.height <= viewport.height, "the lessons link is visible");
+    // The question is shown without revealing the answer.
+    assert.match(await headline(page), /^The network is about to be partitioned\. Which system will sell a seat twice\?$/);
+    assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["A sale needs a quorum: 3 of 5 servers.", "The primary sells. A standby has a replica."]);
+    assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
+    await page.keyboard.press("2");
+    assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\. Want a seat/);
+    assert.equal(await headline(page), "East and west sell the same seats.");
+    await seek(page, 9800);
+    assert.equal(await headline(page), "The network is partitioned.");
+    assert.equal(await caption(page, "dual-primary"), "Seat 14C is sold twice: to Ana and Ben.");
+    await seek(page, 18_000);
+    assert.equal(await headline(page), VERDICT);
+    assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct. ");
+    assert.equal(await caption(page, "dual-primary"), "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.");
+    assert.deepEqual(errors, []);
+    await context.close();
+  });
+}
+
+testWithEngine("wasm", "playback starts after the prediction and stops at the end of the sale", async (engine) => {
+  const { page, context, errors } = await start(engine, { reducedMotion: "no-preference" });
+  const first = await currentTime(page);
+  await waitBriefly(page);
+  assert.equal(await currentTime(page), first, "playback waits for the prediction");
+  await page.locator(".vote button", { hasText: "Raft" }).click();
+  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, first);
+  // Seek near the end to keep the test fast.
+  await seek(page, 17_000);
+  await page.click("#play");
+  await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
+  assert.deepEqual([await headline(page), await page.locator(".vote").textContent()], [VERDICT, "You predicted: Raft. That was incorrect. "]);
+  assert.ok((await currentTime(page)) < 19_000);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+testWithEngine("wasm", "routine messages are shown on demand", async (engine) => {
+  const { page, context } = await start(engine);
+  await seek(page, 8755);
+  const few = await countPixels(page, "dual-primary", "--ink");
+  await page.click("#all-messages");
+  await waitForRedraw(page);
+  assert.ok((await countPixels(page, "dual-primary", "--ink")) > few + 100, "the standby's messages are drawn too");
+  await context.close();
+});
+
+testWithEngine("wasm", "a key press buys the seat on sale, forks the run and updates the URL", async (engine) => {
+  const { page, context, errors } = await start(engine);
+  await seek(page, 10_000);
+  await triggerRun(page, () => page.keyboard.press("e"));
+  await triggerRun(page, () => page.keyboard.press("w"));
+  await page.locator("#play").filter({ hasText: "Pause" }).click();
+  assert.match(await page.locator("#partings").textContent(), /raft: the same \d+ events until 10 s\. dual-primary: the same \d+ events until 10 s/);
+  await seek(page, 11_500);
+  assert.equal(await caption(page, "dual-primary"), "Seat 14D is sold twice: to Eva and Finn.");
+  await page.click("#step");
+  await waitUntil(page, () => location.hash.includes("purchases="));
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+testWithEngine("native", "playback supports play, slow motion and stepping", async (engine) => {
+  const { page, context } = await start(engine, { reducedMotion: "no-preference" });
+  const first = await currentTime(page);
+  // Playback also works without a prediction.
+  await page.click("#play");
+  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, first);
+  await page.click("#slow");
+  assert.equal(await page.locator("#slow").getAttribute("aria-pressed"), "true");
+  await page.click("#step");
+  const stopped = await currentTime(page);
+  assert.equal(await page.locator("#play").textContent(), "Play");
+  await waitBriefly(page);
+  assert.equal(await currentTime(page), stopped);
+  await page.click("#step");
+  await page.click("#step");
+  assert.ok((await currentTime(page)) > stopped);
+  await context.close();
+});
+
+testWithEngine("native", "an action on a node or link forks the run, and playback continues", async (engine) => {
+  const { page, context, errors } = await start(engine, { reducedMotion: "no-preference" });
+  const original = await digests(page);
+  await page.getByRole("button", { name: "Raft: node n1" }).click();
+  const at = await page.evaluate(() => Number(document.querySelector("#now").textContent.replace(" s", "")));
+  await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: "crash node" }).click());
+  // The fork is identical to the original until the crash.
+  const past = await page.locator("#partings").textContent();
+  for (const system of ["raft", "dual-primary"]) {
+    const [, events, until_s] = new RegExp(`${system}: the same (\\d+) events until ([\\d.]+) s`).exec(past) ?? assert.fail(past);
+    assert.ok(Number(events) > 100 && Math.abs(Number(until_s) - at) < 0.002, past);
+  }
+  assert.match(await headline(page), /^(A server is down|The network is partitioned, and a server is down)\.$/);
+  assert.match(await page.locator("#faults").textContent(), /crash of n1, from [\d.]+ s/);
+  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, Math.ceil(at * 1000));
+  const crashed = await digests(page);
+  assert.notDeepEqual(crashed, original);
+  // A crashed node can be restarted, and a link can be partitioned and healed.
+  await page.getByRole("button", { name: "Raft: node n1" }).click();
+  await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: "restart it" }).click());
+  await page.getByRole("button", { name: "Dual-primary: link n1 \u2013 n2" }).click();
+  await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: "partition link", exact: true }).click());
+  await page.getByRole("button", { name: "Raft: link n1 \u2013 n2" }).click();
+  await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: /^heal it/ }).click());
+  const healed = await page.evaluate(() => location.hash);
+  assert.match(decodeURIComponent(healed), /"fault":"kill","target":"n1".*"for_ms":\d+,"fault":"partition","groups":\[\["n1"\],\["n2"\]\]/);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+testWithEngine("native", "the leader can be crashed, Back undoes the crash, and the link reproduces the run", async (engine) => {
+  const { page, context, errors } = await start(engine);
+  const original = await digests(page);
+  await seek(page, 5000);
+  await triggerRun(page, () => page.click("#kill-leader"));
+  await page.locator("#faults").getByText("crash of @leader, from 5.000 s").waitFor();
+  // The headline must match these runs, in which east cannot sell after its first server crashes.
+  await seek(page, 5500);
+  assert.equal(await headline(page), "A server is down.");
+  await seek(page, 21_000);
+  const violated = await page.locator("#verdicts li").evaluateAll((items) => items.map(({ className }) => className === "violation"));
+  assert.deepEqual((await headline(page)).match(/sold (no seat|nothing|seat|\d seats?)/g).map((text) => !/sold no/.test(text)), violated);
+  const crashed = await digests(page);
+  assert.notDeepEqual(crashed, original);
+  // The URL is updated when playback stops.
+  await page.click("#step");
+  await waitUntil(page, () => location.hash.includes("faults="));
+  const link = await page.evaluate(() => location.hash);
+  const other = await start(engine, { hash: link });
+  assert.deepEqual(await digests(other.page), crashed, "the link reproduces the digests in another context");
+  await other.context.close();
+  await page.goBack();
+  await waitUntil(page, () => !location.hash.includes("faults="));
+  await waitUntilIdle(page);
+  await waitUntil(page, (digest) => document.querySelector("#verdicts li").dataset.digest === digest, original[0]);
+  await seek(page, 18_000);
+  assert.equal(await headline(page), VERDICT);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+test("the ring player can be used by keyboard alone", async () => {
+  const { page, context } = await start("native");
+  await page.getByRole("button", { name: "Raft: node n2" }).focus();
+  await page.keyboard.press("Enter");
+  assert.equal(await page.locator("#acts").isVisible(), true);
+  assert.equal(await page.evaluate(() => document.activeElement.textContent), "crash node");
+  await page.keyboard.press("Escape");
+  assert.equal(await page.locator("#acts").isVisible(), false);
+  assert.match(await page.evaluate(() => document.activeElement.getAttribute("aria-label")), /Raft: node n2/, "the focus is restored");
+  const reached = new Set();
+  await page.locator(".skip").focus();
+  for (let press = 0; press < 70; press += 1) {
+    await page.keyboard.press("Tab");
+    reached.add(await page.evaluate(() => document.activeElement.id || document.activeElement.getAttribute("aria-label")));
+  }
+  for (const item of ["Raft: node n5", "Raft: link n1 \u2013 n4", "Dual-primary: node n4", "Raft: Ana wants a seat", "play", "slow", "step", "time", "all-messages", "kill-leader"]) assert.ok(reached.has(item), item);
+  await page.evaluate(() => document.activeElement.blur());
+  const at = await currentTime(page);
+  await page.keyboard.press("ArrowRight");
+  assert.ok((await currentTime(page)) > at);
+  await context.close();
+});
+
+test("a truncated link or an unknown scenario shows an error on the first screen", async () => {
+  for (const [hash, pattern] of [["#run=split-brain&faults=%5B%7B", /cannot read `faults` in this link/], ["#split-brian", /There is no scenario `split-brian`/]]) {
+    const { page, context } = await start("native", { hash });
+    await waitUntil(page, () => document.querySelector("#told").textContent !== "");
+    assert.match(await page.locator("#told").textContent(), pattern);
+    await context.close();
+  }
+});
+
+test("the ring player and its action menu meet WCAG AA in both themes and at both widths", async () => {
+  for (const viewport of SCREENS) {
+    const { page, context } = await start("native", { viewport });
+    await page.getByRole("button", { name: "Raft: node n2" }).click();
+    for (const colorScheme of ["light", "dark"]) {
+      await page.emulateMedia({ colorScheme });
+      await waitForRedraw(page);
+      assert.deepEqual(await accessibilityViolations(page, "#first"), [], `${colorScheme}, ${viewport.width}`);
+    }
+    await context.close();
+  }
+});
