@@ -6,7 +6,7 @@
 //! The [`macro@test`] attribute turns a function that returns a [`Service`](harness::Service) into a seeded
 //! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
 //! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. See
-//! `docs/TESTING.md` in the repository for a tutorial.
+//! `docs/guides/test-a-service.md` in the repository for a tutorial.
 //!
 //! # Run a built-in system
 //!
@@ -71,7 +71,7 @@ pub use schism_sim::sim;
 #[doc(no_inline)]
 pub use schism_trace::{self as trace, rng};
 
-/// Fault definitions. See `docs/FAULTS.md` in the repository for a description of each kind.
+/// Fault definitions. See `docs/reference/faults.md` in the repository for a description of each kind.
 pub mod fault {
     #[doc(inline)]
     pub use schism_sim::fault::kinds;

@@ -105,7 +105,7 @@ fn power_loss_during_creation_leaves_usable_disk() {
 #[test]
 fn recovered_data_is_durable() {
     for seed in 0..40 {
-        let crash = r#"fault = "kill", at_ms = 1000, for_ms = 5, target = "n1""#;
+        let crash = r#"fault = "crash", at_ms = 1000, for_ms = 5, target = "n1""#;
         let power = r#"fault = "power_loss", at_ms = 1010, for_ms = 100, target = "n1", torn = true"#;
         let recovered = recovered_counts(&format!("{{ {crash} }}, {{ {power} }}"), 10, seed);
         assert_eq!(recovered.len(), 3, "seed {seed}: {recovered:?}");
@@ -117,7 +117,7 @@ fn recovered_data_is_durable() {
 fn transient_read_corruption_is_retried() {
     let corrupt_reads = r#"{ fault = "corrupt_reads", at_ms = 1500, for_ms = 2000, target = "n1", ppm = 200000 }"#;
     let crashes = [1600, 2000, 2400, 2800]
-        .map(|at| format!(r#"{{ fault = "kill", at_ms = {at}, for_ms = 100, target = "n1" }}"#))
+        .map(|at| format!(r#"{{ fault = "crash", at_ms = {at}, for_ms = 100, target = "n1" }}"#))
         .join(", ");
     let recovered = recovered_counts(&format!("{corrupt_reads}, {crashes}"), LARGE_PADDING, 5);
     assert_eq!(recovered.len(), 5, "{recovered:?}");

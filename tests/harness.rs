@@ -1,4 +1,4 @@
-//! Tests of `#[run_grader::test]` on small services: correct services pass, and injected bugs are found and reported.
+//! Tests of `#[schism::test]` on small services: correct services pass, and injected bugs are found and reported.
 //!
 //! The tests that must fail are marked `#[ignore]` and are run from here as subprocesses.
 
@@ -133,52 +133,52 @@ impl Drop for DropRecorder {
     }
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 fn durable_server_passes() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 fn durable_server_passes_with_thread_isolation() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 2)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 2)]
 fn runtime_tasks_replay_with_process_isolation() -> SingleServer {
     single_server(InjectedBug::SpawnsOnRuntime)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn loses_data() -> SingleServer {
     single_server(InjectedBug::LosesData)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn panicking() -> SingleServer {
     single_server(InjectedBug::Panics)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn panicking_on_a_thread() -> SingleServer {
     single_server(InjectedBug::Panics)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn exiting() -> SingleServer {
     single_server(InjectedBug::Exits)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn leaking_its_pid() -> SingleServer {
     single_server(InjectedBug::LeaksPid)
 }
 
-#[schism::test(scenario = "tests/harness/kill-and-cut.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn spawning_on_a_thread() -> SingleServer {
     single_server(InjectedBug::SpawnsOnRuntime)
@@ -208,7 +208,7 @@ fn without_leader_reports() -> SingleServer {
     single_server(InjectedBug::LosesData)
 }
 
-#[schism::test(scenario = "tests/harness/doubled.toml", seeds = 1)]
+#[schism::test(scenario = "tests/harness/duplicated.toml", seeds = 1)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn duplicated() -> SingleServer {
     single_server(InjectedBug::None)

@@ -5,7 +5,7 @@ use schism::fault::model::FaultKind;
 use schism::host::Host;
 use schism::host::task::ProcessFuture;
 use schism::host::transport::IncomingRequest;
-use schism::run::plan;
+use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::sim::{Simulator, simulate};
 use schism::trace::{HostId, MessageKind};

@@ -56,12 +56,12 @@ fn errors_state_the_exceeded_limit() {
         ("name = \"east\"\n", &format!("name = \"{}\"\n", "e".repeat(65)), "invalid site name"),
         ("title = \"A lesson\"", &format!("title = \"{}\"", "a".repeat(201)), "title is too long (201 characters)"),
         (
-            "fault = \"kill\"\ntarget = \"n2\"",
+            "fault = \"crash\"\ntarget = \"n2\"",
             &format!("fault = \"hold\"\na = [{}]\nb = [\"n2\"]", "\"n1\",".repeat(100)),
             "100 names for 7 hosts",
         ),
         (
-            "fault = \"kill\"\ntarget = \"n2\"",
+            "fault = \"crash\"\ntarget = \"n2\"",
             &format!("fault = \"messages\"\nloss_ppm = 1\nkinds = [{}]", "\"vote\",".repeat(100)),
             "100 kinds of message",
         ),
@@ -69,12 +69,12 @@ fn errors_state_the_exceeded_limit() {
         let error = error_after_replacing(from, to);
         assert!(error.contains(expected), "{error}");
     }
-    let fault = "[[faults]]\nat_ms = 6000\nfault = \"kill\"\ntarget = \"n2\"\n";
+    let fault = "[[faults]]\nat_ms = 6000\nfault = \"crash\"\ntarget = \"n2\"\n";
     let error = error_after_replacing(fault, &fault.repeat(2_000));
     assert!(error.contains("too many faults (2001)") && error.contains("allowed: 2000"), "{error}");
     // Flapping every millisecond is allowed for 14 seconds, but not for two minutes.
     let flapping = "fault = \"flapping\"\ngroups = [[\"n1\"], [\"n2\"]]\ndown_ms = 1\nup_ms = 1";
-    let text = VALID.replacen("fault = \"kill\"\ntarget = \"n2\"", flapping, 1);
+    let text = VALID.replacen("fault = \"crash\"\ntarget = \"n2\"", flapping, 1);
     Scenario::parse("lesson.toml", &text).unwrap();
     let longer = text.replacen("duration_ms = 20000\n", "duration_ms = 120000\n", 1);
     let error = Scenario::parse("lesson.toml", &longer).unwrap_err().to_plain_text();

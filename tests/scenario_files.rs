@@ -215,7 +215,7 @@ fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
             object[field.name] = value.into();
             let changed: FaultKind = serde_json::from_value(object).unwrap();
             let check = TargetValidator { topology: &sites, kinds_with_roles: &[] };
-            if is_changed && changed.check(&check).is_ok() {
+            if is_changed && changed.validate(&check).is_ok() {
                 kind = changed;
             }
         }
@@ -392,7 +392,7 @@ proptest! {
 /// The tables in `docs/` must list exactly the names that the code defines.
 #[test]
 fn docs_list_every_fault_trigger_event_and_coverage_point() {
-    let document = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/FAULTS.md")).unwrap();
+    let document = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/faults.md")).unwrap();
     let row = |line: &str| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned());
     let rows: Vec<String> = document.lines().filter_map(row).collect();
     let points = CoveragePoint::ALL.iter().map(|point| point.name());
@@ -410,12 +410,13 @@ fn fields<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
 
 #[test]
 fn fault_reference_documents_every_field() {
-    let page = std::fs::read_to_string("docs/FAULTS.md").unwrap();
-    let (_, rest) = page.split_once("## The whole file").unwrap();
+    let page = std::fs::read_to_string("docs/reference/faults.md").unwrap();
+    let (_, rest) = page.split_once("## Scenario file format").unwrap();
     let (_, file) = rest.split_once("```toml\n").unwrap();
     let (file, _) = file.split_once("```").unwrap();
-    let shown = Scenario::parse("docs/FAULTS.md", file).unwrap();
-    let defaults = Scenario::parse("docs/FAULTS.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
+    let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
+    let defaults =
+        Scenario::parse("docs/reference/faults.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
     let takeover_after_ms = shown.timing.takeover_after_ms;
     assert_eq!(
         shown.timing,
@@ -429,6 +430,6 @@ fn fault_reference_documents_every_field() {
         tables.into_iter().chain([fields::<Expectation>(), fields::<AvailabilityBound>(), fields::<SwarmConfig>()]);
     let words: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
     for field in tables.flatten() {
-        assert!(words.contains(field.as_str()), "docs/FAULTS.md does not mention `{field}`");
+        assert!(words.contains(field.as_str()), "docs/reference/faults.md does not mention `{field}`");
     }
 }

@@ -4,7 +4,7 @@
 use schism::host::Host;
 use schism::host::device::FileDevice;
 use schism::host::task::ProcessFuture;
-use schism::run::plan;
+use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::sim::simulate;
 use schism::systems::raft::durable::RaftStateChange;

@@ -3,7 +3,7 @@
 use schism::host::Host;
 use schism::host::recorder::Recorder;
 use schism::host::task::ProcessFuture;
-use schism::run::plan;
+use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::sim::{Workload, simulate};
 use schism::trace::HostId;
@@ -179,7 +179,7 @@ fn crash_closes_streams_and_restart_accepts_connections() {
             host.connect("n1", 80).await.unwrap().write_all(b"again").await.unwrap();
         })
     }
-    let crash = r#"faults = [{ fault = "kill", at_ms = 1000, for_ms = 1000, target = "n1" }]"#;
+    let crash = r#"faults = [{ fault = "crash", at_ms = 1000, for_ms = 1000, target = "n1" }]"#;
     let log = observe(crash, listener, client);
     assert!(joined_texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"), "{log:?}");
     assert!((1_005..1_030).contains(&time_of(&log, "read 0")), "{log:?}");
@@ -271,7 +271,7 @@ fn runtime_tasks_pause_and_crash_with_their_node() {
     };
     // A timer that expired during the pause fires late, as after SIGSTOP, and the clock has kept running.
     assert_eq!(observations("pause"), expected((3200, "3200 ms"), (3700, "3700 ms")));
-    assert_eq!(observations("kill"), expected((3700, "500 ms"), (4200, "1000 ms")));
+    assert_eq!(observations("crash"), expected((3700, "500 ms"), (4200, "1000 ms")));
 }
 
 #[test]

@@ -123,7 +123,7 @@ fn every_trigger_event_is_reachable() {
 
 #[test]
 fn docs_list_every_trigger_event() {
-    let page = include_str!("../docs/FAULTS.md");
+    let page = include_str!("../docs/reference/faults.md");
     for event in TriggerEvent::ALL {
         assert!(page.contains(&format!("| `{}` | {}", event.name(), event.description())), "{}", event.name());
     }

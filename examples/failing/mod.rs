@@ -13,7 +13,11 @@ pub fn failure(test: &str) -> String {
     command.env("SCHISM_SHRINK", "0");
     let output = command.output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(!output.status.success(), "`{test}` passed unexpectedly:\n{report}\n{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        !output.status.success(),
+        "`{test}` passed unexpectedly:\n{report}\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     assert!(report.contains(&format!("{test} failed with seed")), "{report}");
     report
 }

@@ -1,4 +1,4 @@
-//! The `#[run_grader::test]` attribute. Use it through the `schism` crate, which re-exports it.
+//! The `#[schism::test]` attribute. Use it through the `schism` crate, which re-exports it.
 
 use proc_macro::TokenStream;
 use proc_macro2::TokenStream as Tokens;
@@ -9,10 +9,10 @@ use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, MetaNameValue, ReturnType, To
 
 /// Turns a function into a seeded fault-injection test.
 ///
-/// A synchronous function returns the system under test: a new `run_grader::harness::Service`, or a
-/// `run_grader::run::System`. The workload and faults are generated from a scenario.
+/// A synchronous function returns the system under test: a new `schism::harness::Service`, or a
+/// `schism::run::System`. The workload and faults are generated from a scenario.
 ///
-/// An async function that takes a `run_grader::harness::Cluster` is a scripted test, which sends requests and injects
+/// An async function that takes a `schism::harness::Cluster` is a scripted test, which sends requests and injects
 /// faults itself.
 ///
 /// # Arguments
@@ -90,7 +90,7 @@ impl Parse for Arguments {
         if steps.is_some() || memory_mb.is_some() {
             let steps = steps.map(|steps| quote!(budget.steps = #steps;));
             let memory = memory_mb.map(|mb| quote!(budget.memory_bytes = #mb as usize * 1_000_000;));
-            let budget = quote!(::schism::expand_generated::linearizability::Budget::default());
+            let budget = quote!(::schism::check::linearizability::SearchBudget::default());
             settings.push(quote!(.with_check_budget({ let mut budget = #budget; #steps #memory budget })));
         }
         Ok(Arguments { scenario, nodes, service, settings })

@@ -149,7 +149,7 @@ impl Workload for ClientWorkload {
         })
     }
 
-    fn operations(&self) -> usize {
+    fn expected_operations(&self) -> usize {
         self.load.operations()
     }
 

@@ -1,7 +1,7 @@
-//! The types needed to test a service. Import them with `use run_grader::prelude::*;`.
+//! The types needed to test a service. Import them with `use schism::prelude::*;`.
 //!
 //! The test attribute is not included, because it would conflict with the built-in `test`. Write
-//! `#[run_grader::test(...)]` instead.
+//! `#[schism::test(...)]` instead.
 
 pub use crate::check::linearizability::model::{Model, OperationTimes};
 pub use crate::harness::models::{

@@ -11,7 +11,7 @@ use crate::host::Host;
 use crate::host::processes::NodePanic;
 use crate::host::recorder::Recorder;
 use crate::run::checks::check_run;
-use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, UnmetRequirement, Verdict, plan};
+use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, UnmetRequirement, Verdict, build_plan};
 use crate::scenario::{Expectation, Scenario, ScriptedOp, Workload as Load};
 use crate::sim::{Workload, simulate};
 use crate::systems::{self, ProcessFuture};

@@ -14,7 +14,7 @@ pub(super) const JOBS_VAR: &str = "SCHISM_JOBS";
 /// Sets the shrink budget in simulated seconds. 0 disables shrinking.
 pub(super) const SHRINK_VAR: &str = "SCHISM_SHRINK";
 
-/// The source location of a test function, as captured by `#[run_grader::test]`.
+/// The source location of a test function, as captured by `#[schism::test]`.
 #[derive(Debug, Clone)]
 pub struct TestLocation {
     /// The module path, including the crate name (`module_path!()`).

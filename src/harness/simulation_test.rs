@@ -1,4 +1,4 @@
-//! The test builder that `#[run_grader::test]` expands to.
+//! The test builder that `#[schism::test]` expands to.
 
 use super::failure::TestFailure;
 use super::failure_report;
@@ -19,7 +19,7 @@ use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A simulation test, as created by `#[run_grader::test]`. The builder methods correspond to the arguments of the
+/// A simulation test, as created by `#[schism::test]`. The builder methods correspond to the arguments of the
 /// attribute.
 #[derive(Debug, Clone)]
 pub struct SimulationTest {

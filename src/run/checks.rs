@@ -283,7 +283,7 @@ mod tests {
     use crate::kv::{Key, Value};
     use crate::report::fixtures;
     use crate::run::System;
-    use crate::run::{build_deployment, plan, run_target};
+    use crate::run::{build_deployment, build_plan, run_target};
     use crate::systems::{Cluster, ProcessFuture};
     use std::collections::BTreeMap;
     use std::sync::Arc;

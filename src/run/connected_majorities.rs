@@ -277,7 +277,7 @@ impl Connectivity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::{RunOptions, System, plan, run};
+    use crate::run::{RunOptions, System, build_plan, run};
     use crate::scenario::Scenario;
     use crate::trace::{Event, EventKind, KeyScope, Role};
 
@@ -323,7 +323,7 @@ faults = [{faults}]"#
     #[test]
     fn only_faults_within_the_majority_end_it() {
         let with = |fault: &str| majorities(&format!("{PARTITION}, {{ at_ms = 4000, for_ms = 1000, {fault} }}"), 4000);
-        assert_eq!(with(r#"fault = "kill", target = "n5""#), east(2000, 11_000));
+        assert_eq!(with(r#"fault = "crash", target = "n5""#), east(2000, 11_000));
         let within = [
             r#"fault = "pause", target = "n2""#,
             r#"fault = "clock", target = "n2", drift_ppm = -1001"#,
@@ -423,7 +423,7 @@ faults = [{{ at_ms = 5000, for_ms = 15000, fault = "slow_disk", target = "@leade
         );
         assert!(alone.starts_with("n2, n3, n4 and n5 were connected") && alone.ends_with(named), "{alone}");
         assert!(hidden.starts_with("n2, n3 and n4 were connected") && hidden.ends_with(named), "{hidden}");
-        let crashes = ["n4", "n5"].map(|node| during(&format!(r#"fault = "kill", target = "{node}""#)));
+        let crashes = ["n4", "n5"].map(|node| during(&format!(r#"fault = "crash", target = "{node}""#)));
         assert_eq!(violations(&crashes.concat()), "", "without the slow node there is no majority");
     }
 }

@@ -1,4 +1,4 @@
-//! The built-in scenarios from `sims/`, and loading of scenarios by name or path. See `docs/FAULTS.md` for the file
+//! The built-in scenarios from `sims/`, and loading of scenarios by name or path. See `docs/reference/faults.md` for the file
 //! format.
 
 #[doc(hidden)]

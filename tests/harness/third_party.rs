@@ -105,30 +105,30 @@ impl Service for Counter {
     }
 }
 
-#[schism::test(scenario = "tests/harness/late-answers.toml", seeds = 3)]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 3)]
 fn non_idempotent_counter_passes_without_retries() -> Counter {
     Counter::default()
 }
 
-#[schism::test(scenario = "tests/harness/late-answers.toml", seeds = 3)]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 3)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn retried() -> Counter {
     Counter { claims_idempotence: true, ..Counter::default() }
 }
 
-#[schism::test(scenario = "tests/harness/late-answers.toml", seeds = 1, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 1, isolation = "thread")]
 #[ignore = "run as a subprocess by other tests"]
 fn printing() -> Counter {
     Counter { prints: true, ..Counter::default() }
 }
 
-#[schism::test(scenario = "tests/harness/late-answers.toml", seeds = 2, check_steps = 1)]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 2, check_steps = 1)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn one_checker_step() -> Counter {
     Counter::default()
 }
 
-#[schism::test(scenario = "tests/harness/late-answers.toml", seeds = 2, check_steps = 1, inconclusive = "allow")]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 2, check_steps = 1, inconclusive = "allow")]
 fn inconclusive_test_passes_if_allowed() -> Counter {
     Counter::default()
 }
@@ -201,18 +201,18 @@ impl Service for FailoverCounter {
     }
 }
 
-#[schism::test(scenario = "tests/harness/luck.toml", seeds = 8)]
+#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 8)]
 fn coverage_point_missed_by_some_seeds_does_not_fail() -> FailoverCounter {
     FailoverCounter::default()
 }
 
-#[schism::test(scenario = "tests/harness/luck.toml", seeds = 3, nemesis = "kinds = [\"clock\"]")]
+#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 3, nemesis = "kinds = [\"clock\"]")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn never_crashed() -> FailoverCounter {
     FailoverCounter::default()
 }
 
-#[schism::test(scenario = "tests/harness/luck.toml", seeds = 3, nemesis = "ranges = { drift = 5 }")]
+#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 3, nemesis = "ranges = { drift = 5 }")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn unknown_range() -> FailoverCounter {
     FailoverCounter::default()

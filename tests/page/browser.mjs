@@ -29,7 +29,7 @@ async function serveFiles() {
 
 /** Starts `cargo classroom playground`. With `--class`, `phones` is the URL for players. */
 export async function servePlayground(...options) {
-  const server = spawn(classroomBinary, ["lab", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
+  const server = spawn(classroomBinary, ["playground", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
   const { address, phones } = await new Promise((resolve) => server.stdout.once("data", (line) => resolve(JSON.parse(line))));
   return { address: `${address}/`, phones, stop: () => server.kill() };
 }

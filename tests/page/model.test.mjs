@@ -117,7 +117,7 @@ test("the reconstructed stores agree with the results of reads", () => {
         }
       }
       if (name !== "acknowledge" || !state) continue;
-      const operation = run.byRequestId.get(`p${events.field(i, "tag.session")}#${events.field(i, "tag.sequence")}`);
+      const operation = run.byRequestId.get(`p${events.field(i, "request_id.session")}#${events.field(i, "request_id.sequence")}`);
       if (operation?.op !== "get" || operation.status !== "ok" || operation.attempts > 1 || operation.by !== node) continue;
       const held = past.get(`${node} ${operation.key}`) ?? [];
       const during = held.filter((_, at) => (held[at + 1]?.t ?? Infinity) >= operation.start).map(({ value }) => value);
@@ -144,7 +144,7 @@ test("a log entry keeps its command, and each apply event refers to the entry th
       }
       if (name === "apply") {
         effects++;
-        assert.equal(carried.get(position(i, "entry")), requestIdOf(events, i, "tag"), `event ${i}`);
+        assert.equal(carried.get(position(i, "entry")), requestIdOf(events, i, "request_id"), `event ${i}`);
       }
     }
     assert.ok(withCommand >= effects && effects > 500, `${run.system}: ${withCommand} entries, ${effects} effects`);
@@ -241,7 +241,7 @@ test("search finds operations, keys, nodes, messages and events", () => {
   const found = (text) => searchRuns([raft, dual], text);
   assert.ok(found("#341").some(({ run, operation }) => run === dual && operation.id === 341));
   assert.ok(found("k0").every(({ operation }) => operation.key === 0));
-  assert.ok(found("n3").some(({ label }) => label.includes("becomes primary")));
+  assert.ok(found("n3").some(({ label }) => label.includes("becomes leader")));
   assert.equal(found("vote").length, [raft, dual].reduce((sum, run) => sum + run.messages.filter(({ kind }) => kind.startsWith("vote")).length + (run.events.tables.vote?.rows ?? 0), 0));
   assert.ok(found("dropped").length > 1000);
   assert.deepEqual(found("  "), []);

@@ -231,7 +231,7 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
   await page.getByRole("button", { name: "Raft: link n1 \u2013 n2" }).click();
   await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: /^heal it/ }).click());
   const healed = await page.evaluate(() => location.hash);
-  assert.match(decodeURIComponent(healed), /"fault":"kill","target":"n1".*"for_ms":\d+,"fault":"partition","groups":\[\["n1"\],\["n2"\]\]/);
+  assert.match(decodeURIComponent(healed), /"fault":"crash","target":"n1".*"for_ms":\d+,"fault":"partition","groups":\[\["n1"\],\["n2"\]\]/);
   assert.deepEqual(errors, []);
   await context.close();
 });
@@ -240,7 +240,7 @@ testWithEngine("native", "the leader can be crashed, Back undoes the crash, and 
   const { page, context, errors } = await start(engine);
   const original = await digests(page);
   await seek(page, 5000);
-  await triggerRun(page, () => page.click("#kill-leader"));
+  await triggerRun(page, () => page.click("#crash-leader"));
   await page.locator("#faults").getByText("crash of @leader, from 5.000 s").waitFor();
   // The headline must match these runs, in which east cannot sell after its first server crashes.
   await seek(page, 5500);
@@ -282,7 +282,7 @@ test("the ring player can be used by keyboard alone", async () => {
     await page.keyboard.press("Tab");
     reached.add(await page.evaluate(() => document.activeElement.id || document.activeElement.getAttribute("aria-label")));
   }
-  for (const item of ["Raft: node n5", "Raft: link n1 \u2013 n4", "Dual-primary: node n4", "Raft: Ana wants a seat", "play", "slow", "step", "time", "all-messages", "kill-leader"]) assert.ok(reached.has(item), item);
+  for (const item of ["Raft: node n5", "Raft: link n1 \u2013 n4", "Dual-primary: node n4", "Raft: Ana wants a seat", "play", "slow", "step", "time", "all-messages", "crash-leader"]) assert.ok(reached.has(item), item);
   await page.evaluate(() => document.activeElement.blur());
   const at = await currentTime(page);
   await page.keyboard.press("ArrowRight");

@@ -106,7 +106,7 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
   // A crashed node cannot be crashed again.
   const count = await page.locator("#faults li").count();
   await page.getByRole("button", { name: /^the node n2/ }).click();
-  assert.match(await page.locator("#refused").textContent(), /n2 is already stopped from .* \(kill\)/);
+  assert.match(await page.locator("#refused").textContent(), /n2 is already stopped from .* \(crash\)/);
   assert.equal(await page.locator("#faults li").count(), count);
   await run(page);
   const shown = page.frames().find((item) => item !== page.mainFrame());

@@ -222,7 +222,7 @@ const plan = {
 const defaultConfig = () => createConfig(plan, "7");
 
 test("a configuration round-trips through a share link", async () => {
-  const faults = [{ at_ms: 1, for_ms: 2, fault: "messages", note: "a&b=c#d %41 \u{1f512}" }, { at_ms: 3, fault: "kill", target: "@leader" }];
+  const faults = [{ at_ms: 1, for_ms: 2, fault: "messages", note: "a&b=c#d %41 \u{1f512}" }, { at_ms: 3, fault: "crash", target: "@leader" }];
   const settings = [
     [toEngineConfig(defaultConfig()), ["raft", "dual-primary"], null],
     [toEngineConfig({ ...defaultConfig(), purchases: [{ at_ms: 10000, client: 1, key: 3 }] }), ["raft"], 10000],
@@ -261,11 +261,11 @@ test("actions inject and end faults only from the fork point onwards", () => {
   assert.throws(() => heal.edit(fork(9000)), /cannot end a fault before the fork/);
   const [crash] = availableActions(defaultConfig(), raft, { node: 2 }, 8000, kinds);
   const crashed = crash.edit(fork(8000));
-  assert.deepEqual(faultsOf(crashed)[1], { at_ms: 8000, fault: "kill", target: "n2" });
+  assert.deepEqual(faultsOf(crashed)[1], { at_ms: 8000, fault: "crash", target: "n2" });
   const seen = { ...crashed, faults: crashed.faults.map((fault, index) => ({ ...fault, nodes: index === 1 ? ["n2"] : [], links: [] })) };
   assert.deepEqual(labels(seen, { node: 2 }, 9000), ["restart it"]);
   const [start] = availableActions(seen, raft, { node: 2 }, 9000, kinds);
-  assert.deepEqual(faultsOf(start.edit(forkConfig(seen, 9000)))[1], { at_ms: 8000, for_ms: 1000, fault: "kill", target: "n2" });
+  assert.deepEqual(faultsOf(start.edit(forkConfig(seen, 9000)))[1], { at_ms: 8000, for_ms: 1000, fault: "crash", target: "n2" });
   // The leader can be crashed, and so can its successor.
   const crashedTwice = crashLeaderAction(9000, kinds).edit(crashLeaderAction(8000, kinds).edit(defaultConfig()));
   assert.deepEqual(faultsOf(crashedTwice).slice(1).map(({ target }) => target), ["@leader", "@leader"]);

@@ -33,11 +33,11 @@ test("an unedited configuration requests the scenario by name", () => {
 
 test("a fault template targets the clicked item, and stopping faults come first", () => {
   assert.deepEqual(onLink("partition link", "n1", "west"), { fault: "partition", groups: [["n1"], ["west"]] });
-  assert.deepEqual(onNode("crash node", "n3"), { fault: "kill", target: "n3" });
+  assert.deepEqual(onNode("crash node", "n3"), { fault: "crash", target: "n3" });
   assert.deepEqual(onNode("isolate from all hosts", "n3"), { fault: "isolate", target: "n3", from_clients: true });
   assert.equal(faultTemplates(kinds, "link")[0].label, "partition link");
   assert.equal(faultTemplates(kinds, "node")[0].label, "crash node");
-  assert.deepEqual([...stoppingKindNames].sort(), ["kill", "pause", "power_loss"]);
+  assert.deepEqual([...stoppingKindNames].sort(), ["crash", "pause", "power_loss"]);
   assert.equal(kinds.flatMap((kind) => kind.clicks).length, faultTemplates(kinds, "link").length + faultTemplates(kinds, "node").length);
 });
 
@@ -53,7 +53,7 @@ test("overlapping faults with the same effect are rejected", () => {
   const stop = (kind, at_ms, for_ms) => (config) => add(config, { at_ms, for_ms, ...onNode(kind, "n2") });
   const crashed = stop("crash node", 5000, 3000)(defaultConfig());
   for (const [kind, at, length] of [["crash node", 5000, 3000], ["cut power", 7999, 1], ["pause node", 4000, 1001], ["crash node", 1000, undefined]]) {
-    assert.throws(() => stop(kind, at, length)(crashed), /n2 is already stopped from 5 s to 8 s \(kill\)/, `${kind} at ${at}`);
+    assert.throws(() => stop(kind, at, length)(crashed), /n2 is already stopped from 5 s to 8 s \(crash\)/, `${kind} at ${at}`);
   }
   assert.equal(faultsOf(stop("crash node", 8000, 10)(crashed)).length, 3);
   assert.equal(faultsOf(stop("fill disk", 5000, 10)(crashed)).length, 3);

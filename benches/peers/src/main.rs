@@ -75,28 +75,28 @@ fn format_duration(seconds: f64) -> String {
 fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
     let built_in = CHECKERS.contains(&checker);
     let program = if built_in { std::env::current_exe().expect("the executable has a path") } else { checker.into() };
-    let mut measure_in_subprocess = Command::new(program)
+    let mut child = Command::new(program)
         .args(if built_in { vec![checker.to_owned(), row.to_string()] } else { Vec::new() })
         .stdin(if built_in { Stdio::null() } else { Stdio::piped() })
         .stdout(Stdio::piped())
         .stderr(if built_in { Stdio::null() } else { Stdio::inherit() })
         .spawn()
         .unwrap_or_else(|error| panic!("cannot start {checker}: {error}"));
-    if let Some(mut input) = measure_in_subprocess.stdin.take() {
+    if let Some(mut input) = child.stdin.take() {
         let written = input.write_all(schism_check::history::formats::write_json(&generate_history(row)).as_bytes());
         written.unwrap_or_else(|error| panic!("cannot send the history to {checker}: {error}"));
     }
     // Allow extra time for generating the history, which is not measured.
     let deadline = Instant::now() + TIME_LIMIT + Duration::from_secs(5);
-    while measure_in_subprocess.try_wait().expect("cannot wait for or kill the subprocess").is_none() {
+    while child.try_wait().expect("cannot wait for or kill the subprocess").is_none() {
         if Instant::now() > deadline {
-            measure_in_subprocess.kill().expect("cannot wait for or kill the subprocess");
-            measure_in_subprocess.wait().expect("cannot wait for or kill the subprocess");
+            child.kill().expect("cannot wait for or kill the subprocess");
+            child.wait().expect("cannot wait for or kill the subprocess");
             return None;
         }
         std::thread::sleep(Duration::from_millis(5));
     }
-    let output = measure_in_subprocess.wait_with_output().expect("cannot wait for or kill the subprocess");
+    let output = child.wait_with_output().expect("cannot wait for or kill the subprocess");
     let output = String::from_utf8_lossy(&output.stdout);
     let parsed = output.trim().split_once(' ').and_then(|(verdict, seconds)| Some((verdict, seconds.parse().ok()?)));
     let (verdict, seconds): (&str, f64) =

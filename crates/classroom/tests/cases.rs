@@ -1,6 +1,6 @@
 //! Tests that solve diagnostic cases through the command line, as a student would.
 
-use super::folder::Folder;
+use super::test_dir::TestDir;
 use schism_classroom::lessons::case::{CaseStudy, find_case};
 use schism_classroom::lessons::question::find_choice_letter;
 use serde_json::json;
@@ -11,7 +11,7 @@ fn cause_letter(case: &CaseStudy, is_correct: bool) -> String {
 
 #[test]
 fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
-    let dir = Folder::installed();
+    let dir = TestDir::installed();
     let intro = dir.run("lesson service-is-slow");
     assert_eq!(intro.code, 0, "{}", intro.err);
     assert!(intro.out.contains("You have 30 minutes") && !intro.out.contains("      > "), "{}", intro.out);
@@ -41,7 +41,7 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
 
 #[test]
 fn json_output_has_one_line_per_step() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     let shuffled = find_case("dns-is-slow").unwrap().shuffled(4);
     let (wrong, right) =
         (cause_letter(&shuffled, false), find_choice_letter(&shuffled.fix.choices, |choice| choice.correct));
@@ -59,7 +59,7 @@ fn json_output_has_one_line_per_step() {
 
 #[test]
 fn invalid_arguments_report_allowed_values() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     for (code, arguments, part) in [
         (65, "dns-is-slo", "mean `dns-is-slow`?"),
         (64, "dns-is-slow --ask 1,2,3,4,5", "the requested evidence takes 40 minutes; only 30 are available"),

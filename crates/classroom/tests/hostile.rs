@@ -1,12 +1,12 @@
 //! Tests of the grader with malicious submissions.
 
-use super::folder::Folder;
 use super::lessons::student_answers;
+use super::test_dir::TestDir;
 
 #[cfg(unix)]
 #[test]
 fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     let answer = student_answers("pool-exhaustion", "ada", "44", true);
     let output = dir.run(&format!("lesson pool-exhaustion --student ada --out class --answer {answer}"));
     assert_eq!(output.code, 0, "{}", output.err);

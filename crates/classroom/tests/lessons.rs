@@ -3,7 +3,7 @@
 //!
 //! Running every lesson takes more than a minute on two cores, so most tests use only the short ones.
 
-use super::folder::{Folder, Ran};
+use super::test_dir::{CommandOutput, TestDir};
 use schism::rng::seeds::{SEEDS_ENV_VAR, SeedRange};
 use schism::run::request_spans::{RequestTimeline, SpanKind};
 use schism_classroom::lessons::LessonVariant;
@@ -34,7 +34,7 @@ pub(crate) fn student_answers(lesson: &str, student: &str, number: &str, is_corr
 }
 
 /// Runs a command and asserts its exit code.
-fn run(dir: &Folder, args: &str, code: i32) -> Ran {
+fn run(dir: &TestDir, args: &str, code: i32) -> CommandOutput {
     let output = dir.run(args);
     assert_eq!(output.code, code, "{args}: {}{}", output.out, output.err);
     output
@@ -53,7 +53,7 @@ pub(crate) fn selected_lessons() -> Vec<LessonFile> {
 }
 
 /// Runs a command without network access, or with it if user namespaces are disabled.
-fn run_offline(dir: &Folder, args: &str) -> Ran {
+fn run_offline(dir: &TestDir, args: &str) -> CommandOutput {
     let unshare = |program: &OsStr| {
         let mut command = Command::new("unshare");
         command.arg("-rn").arg(program);
@@ -65,7 +65,7 @@ fn run_offline(dir: &Folder, args: &str) -> Ran {
     let schism = dir.command(args);
     let mut command = unshare(schism.get_program());
     command.args(schism.get_args()).current_dir(schism.get_current_dir().unwrap());
-    Ran::from(command.output().unwrap())
+    CommandOutput::from(command.output().unwrap())
 }
 
 pub(crate) fn failed_claims(claims: &[CheckedClaim]) -> Vec<String> {
@@ -322,7 +322,7 @@ fn extreme_parameters_do_not_panic() {
 
 #[test]
 fn digest_is_the_same_in_another_process() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     for file in selected_lessons() {
         let args = format!("lesson {} --seed 5 --answer {} --format json", file.name, file.lesson.example_answers());
         let summary = run(&dir, &args, 0).last();
@@ -332,7 +332,7 @@ fn digest_is_the_same_in_another_process() {
 
 #[test]
 fn solutions_are_hidden_until_answered() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     for file in selected_lessons() {
         for format in ["text", "json"] {
             let output = run(&dir, &format!("lesson {} --seed 5 --format {format}", file.name), 0);
@@ -351,7 +351,7 @@ fn solutions_are_hidden_until_answered() {
 
 #[test]
 fn grading_reports_scores_and_tampered_submissions() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     let choices =
         [("ada", "0", true), ("bob", "0", false), ("eve", "99", true), ("old", "0", true), ("two", "0", true)];
     let answers =
@@ -403,7 +403,7 @@ fn background_is_printed_before_the_simulation() {
 
 #[test]
 fn invalid_arguments_report_allowed_values() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     for (args, code, part) in [
         ("lesson retry-strom", 65, "mean `retry-storm`?"),
         ("lesson retry-storm --answer 1", 64, "expected 3 answers, found 1"),
@@ -426,7 +426,7 @@ fn invalid_arguments_report_allowed_values() {
 
 #[test]
 fn custom_lesson_runs_by_path() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     let text = find_builtin("retry-storm").unwrap().text;
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = 1.5"));
     let custom = run(&dir, "lesson own.toml --reveal --format json", 0).last();
@@ -452,7 +452,7 @@ fn custom_lesson_runs_by_path() {
 /// A lesson about the built-in systems also includes the command that compares their runs.
 #[test]
 fn lesson_is_written_as_html() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     for (name, part) in [("retry-storm", "claims hold"), ("split-brain", "schism compare split-brain --seed 7")] {
         run(&dir, &format!("lesson {name} --seed 7 --reveal --html page.html"), 0);
         let page = std::fs::read_to_string(dir.path("page.html")).unwrap();
@@ -480,7 +480,7 @@ mod chapters {
 
     /// Compares a chapter's transcript of `command` with its actual output. If `BLESS` is set, updates the chapter
     /// instead.
-    fn check_transcript(page: &str, command: &str, dir: &Folder) {
+    fn check_transcript(page: &str, command: &str, dir: &TestDir) {
         let path = chapter(page);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let start = format!("```console\n$ cargo classroom {command}\n");
@@ -506,13 +506,13 @@ mod chapters {
 
     #[test]
     fn lesson_transcripts_are_current() {
-        let dir = Folder::checkout();
+        let dir = TestDir::checkout();
         builtin_lessons().iter().for_each(|file| check_transcript(&format!("{}.md", file.name), &command(file), &dir));
     }
 
     #[test]
     fn case_transcripts_are_current() {
-        let dir = Folder::checkout();
+        let dir = TestDir::checkout();
         for case in all_cases() {
             let case = case.shuffled(SEED);
             let letter = find_choice_letter(&case.causes, |cause| cause.correct);

@@ -7,7 +7,7 @@ mod proposals;
 
 #[allow(dead_code, reason = "each crate's tests use only some of the helpers")]
 #[path = "../../../crates/cli/tests/cli/test_dir.rs"]
-mod folder;
+mod test_dir;
 
 /// The path of the binary under test.
 const PROGRAM: &str = env!("CARGO_BIN_EXE_schism-classroom");

@@ -117,13 +117,13 @@ NO_COLOR to disable colour.";
 enum Command<M: CliExtension> {
     /// List the scenarios and systems, or describe one scenario.
     #[command(after_help = "Examples:\n  schism list\n  schism list split-brain")]
-    ListArgs(list::ListArgs),
+    List(list::ListArgs),
     /// Run one system with one seed.
     #[command(after_help = "Example:\n  schism run split-brain --system raft --seed 7")]
     Run(run::RunArgs),
     /// Run several systems with the same faults and workload, and compare the results.
     #[command(after_help = "Example:\n  schism compare split-brain --systems raft,dual-primary --seed 7")]
-    CompareArgs(compare::CompareArgs),
+    Compare(compare::CompareArgs),
     /// Run one system with many seeds in parallel.
     #[command(after_help = "Example:\n  schism sweep chaos --system raft --seeds 0..100")]
     Sweep(merge::SweepOrMerge),
@@ -132,16 +132,16 @@ enum Command<M: CliExtension> {
     Worker,
     /// Replay a recording, or a directory of recordings, and report any divergence.
     #[command(after_help = "Example:\n  schism replay sims/regressions")]
-    ReplayArgs(replay::ReplayArgs),
+    Replay(replay::ReplayArgs),
     /// Minimize a failing run while the same check still fails.
     #[command(after_help = "Example:\n  schism shrink split-brain --system dual-primary --seed 7")]
-    ShrinkArgs(shrink::ShrinkArgs),
+    Shrink(shrink::ShrinkArgs),
     /// Check histories from any system for linearizability, and explain violations.
     #[command(after_help = "Example:\n  schism check history.edn --svg violation.svg")]
-    CheckArgs(check::CheckArgs),
+    Check(check::CheckArgs),
     /// Convert a history to a format that other checkers read.
     #[command(after_help = "Example:\n  schism export history.jsonl --to jepsen")]
-    ExportArgs(export::ExportArgs),
+    Export(export::ExportArgs),
     #[command(flatten)]
     Extension(M),
 }

@@ -2,11 +2,11 @@
 
 #[allow(dead_code, reason = "each crate's tests use only part of this module")]
 #[path = "../../../crates/cli/tests/cli/test_dir.rs"]
-mod folder;
+mod test_dir;
 #[path = "../../cli/tests/cli/transcript.rs"]
 mod transcript;
 
-use folder::{Folder, SMALL, missing};
+use test_dir::{SMALL, TestDir, missing_fields};
 use transcript::assert_transcript;
 
 /// A nemesis for a four-second scenario.
@@ -17,7 +17,7 @@ start_ms = 600
 until_ms = 3800
 min_ms = 200
 max_ms = 1500
-kinds = ["kill", "isolate", "partition"]
+kinds = ["crash", "isolate", "partition"]
 "#;
 
 /// The binary under test.
@@ -25,11 +25,11 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_schism-experiments");
 
 #[test]
 fn json_output_has_documented_fields_and_ends_with_summary() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     let kinds = |arguments: &str| {
         let output = dir.run(arguments);
         let lines = output.lines();
-        lines.iter().for_each(|line| assert_eq!(missing(line), Vec::<String>::new(), "{arguments}: {line}"));
+        lines.iter().for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{arguments}: {line}"));
         lines.iter().map(|line| line["kind"].as_str().unwrap().to_string()).collect::<Vec<_>>()
     };
     assert_eq!(kinds("bugs cas-outside-log --measure --starts 1 --budget 4 --clean 2 --format json"), ["bug", "bugs"]);
@@ -37,7 +37,7 @@ fn json_output_has_documented_fields_and_ends_with_summary() {
     dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
     let fuzzed = kinds("fuzz fuzzed.toml --system dual-primary --runs 16 --report-interval 8 --jobs 1 --format json");
     assert_eq!(fuzzed[fuzzed.len() - 3..], ["progress", "progress", "fuzz"]);
-    assert_eq!(fuzzed[0], "failure", "most runs fail");
+    assert_eq!(fuzzed[0], "fuzz_failure", "most runs fail");
     assert_eq!(kinds("upstream show restored-leader --format json"), ["reproduction_details"]);
     assert_eq!(kinds("upstream list --format json").pop().unwrap(), "upstream");
 }
@@ -53,7 +53,7 @@ scenarios = [{ name = "small.toml" }, { name = "small.toml", plain_writes = true
 
 #[test]
 fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     dir.write("table.toml", TABLE);
     let output = dir.run("table table.toml --markdown table.md --format json");
     assert_eq!(output.code, 0, "{}", output.err);
@@ -74,7 +74,7 @@ fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
 
 #[test]
 fn invalid_table_and_fuzz_inputs_are_reported() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     dir.write("system.toml", &TABLE.replace("\"raft\"", "\"raff\""));
     dir.write("metric.toml", &TABLE.replace("lost_writes", "lost_write"));
     dir.write("scenario.toml", &TABLE.replace("small.toml", "smal.toml"));
@@ -85,12 +85,12 @@ fn invalid_table_and_fuzz_inputs_are_reported() {
 
 #[test]
 fn installed_binary_works_outside_a_checkout() {
-    assert_transcript(&Folder::installed(), "installed");
+    assert_transcript(&TestDir::installed(), "installed");
 }
 
 #[test]
 fn lists_and_help_fit_in_80_columns() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     for command in
         ["fuzz --help", "table --help", "bugs --help", "upstream --help", "bugs --ascii", "upstream list --ascii"]
     {
@@ -102,7 +102,7 @@ fn lists_and_help_fit_in_80_columns() {
 
 #[test]
 fn additional_engines_are_deterministic() {
-    let dir = Folder::new();
+    let dir = TestDir::new();
     for system in ["raft-0.10", "raft-rs", "omnipaxos"] {
         let output =
             dir.run(&format!("run brief.toml --system {system} --check-determinism --no-record --format json"));

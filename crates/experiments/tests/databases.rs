@@ -5,7 +5,7 @@ use schism::host::Host;
 use schism::host::device::BlockDevice;
 use schism::host::disk::DiskFile;
 use schism::host::task::ProcessFuture;
-use schism::run::plan;
+use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::sim::simulate;
 use std::rc::Rc;
@@ -92,7 +92,7 @@ fn start_counts(faults: &str) -> Vec<Option<u32>> {
     counts.clone()
 }
 
-const CRASH: &str = r#"{ fault = "kill", at_ms = 1000, for_ms = 500, target = "n1" }"#;
+const CRASH: &str = r#"{ fault = "crash", at_ms = 1000, for_ms = 500, target = "n1" }"#;
 const POWER_LOSS: &str = r#"{ fault = "power_loss", at_ms = 1000, for_ms = 500, target = "n1" }"#;
 const TORN_POWER_LOSS: &str = r#"{ fault = "power_loss", at_ms = 3000, for_ms = 500, target = "n1", torn = true }"#;
 
@@ -116,8 +116,8 @@ fn commit_is_atomic_under_power_loss() {
     for n in 1..40 {
         let faults = format!(
             r#"{{ fault = "power_loss", at_ms = 1000, for_ms = 1000, target = "n1", torn = true, at_operation = {n} }},
-               {{ fault = "kill", at_ms = 1200, for_ms = 100, target = "n1" }},
-               {{ fault = "kill", at_ms = 3000, for_ms = 100, target = "n1" }}"#
+               {{ fault = "crash", at_ms = 1200, for_ms = 100, target = "n1" }},
+               {{ fault = "crash", at_ms = 3000, for_ms = 100, target = "n1" }}"#
         );
         let counts = start_counts(&faults);
         // The first commit completed. The second may have been interrupted.
@@ -133,7 +133,7 @@ fn full_or_failing_disk_loses_no_committed_data() {
     for fault in ["full_disk", "disk_errors"] {
         let faults = format!(
             r#"{{ fault = "{fault}", at_ms = 900, for_ms = 1000, target = "n1" }}, {CRASH},
-               {{ fault = "kill", at_ms = 3000, for_ms = 100, target = "n1" }}"#
+               {{ fault = "crash", at_ms = 3000, for_ms = 100, target = "n1" }}"#
         );
         let counts = start_counts(&faults);
         assert!(counts[1].is_none() || fault == "full_disk", "{fault}: {counts:?}");

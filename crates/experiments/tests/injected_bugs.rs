@@ -189,7 +189,8 @@ fn nodes_that_forget_their_votes_violate_election_safety() {
 /// Each row of the generated report matches the bug's description, apart from the measurements.
 #[test]
 fn generated_report_matches_bug_descriptions() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/BUGS.md")).unwrap();
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/results/injected-bugs.md")).unwrap();
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| `") && line.contains("](https://")).collect();
     assert_eq!(rows.len(), Bug::tuned().count());
     for (row, bug) in rows.iter().zip(Bug::tuned()) {

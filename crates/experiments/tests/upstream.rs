@@ -94,7 +94,7 @@ fn file_without_metadata_or_recording_is_rejected() {
 
 #[test]
 fn every_reproduction_is_listed_and_documented() {
-    let on_disk = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/museum")).unwrap().count();
+    let on_disk = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/upstream")).unwrap().count();
     assert_eq!(reproductions().len(), on_disk, "every reproduction file is listed");
     schism_experiments::systems::register_systems();
     for reproduction in reproductions() {

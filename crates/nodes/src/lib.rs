@@ -1,5 +1,5 @@
-//! Runs programs written in any language as the nodes of a simulated cluster (`docs/NODES.md`), and grades a course in
-//! which students write such programs (`docs/COURSE.md`).
+//! Runs programs written in any language as the nodes of a simulated cluster (`docs/guides/external-programs.md`), and grades a course in
+//! which students write such programs (`docs/guides/course.md`).
 //!
 //! Each node is a child process that runs in lockstep with simulated time. It receives one event as a line of JSON on
 //! standard input, responds with lines on standard output, and is idle until the next event. A run therefore depends

@@ -3,7 +3,7 @@
 //!
 //! Wrap the log in [`ObservedLog`] and the state machine in [`ObservedStateMachine`]. Nothing else has to change. With
 //! schism's `interpose` feature, openraft's tokio runtime uses the seed and simulated time, and a network built on
-//! [`run_grader::net`] sockets is subject to network faults. See `examples/openraft` for a complete test.
+//! [`schism::net`] sockets is subject to network faults. See `examples/openraft` for a complete test.
 //!
 //! The wrappers support any application whose node IDs are host IDs (1 for `n1`) and that uses openraft's default
 //! `LeaderId` and `Term`. The wrappers for openraft 0.9 are in `schism` itself, behind the `openraft` feature.

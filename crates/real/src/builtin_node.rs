@@ -7,7 +7,7 @@ use schism::host::Host;
 use schism::host::external_io::ExternalIo;
 use schism::host::fabric::{Fabric, FabricConfig};
 use schism::host::recorder::Recorder;
-use schism::run::{System, build_deployment, plan};
+use schism::run::{System, build_deployment, build_plan};
 use schism::scenario::Scenario;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
 use schism::trace::{Event, HostId};

@@ -13,7 +13,7 @@ use schism::fault::message_chaos::MessageFault;
 use schism::history::History;
 use schism::host::namespaces::{restriction_message, sandboxed_command};
 use schism::run::checks::check_run;
-use schism::run::{self, Checker, CheckerResult, CompletedRun, RunOptions, plan};
+use schism::run::{self, Checker, CheckerResult, CompletedRun, RunOptions, build_plan};
 use schism::scenario::Scenario;
 use schism::sim::SimOutput;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};

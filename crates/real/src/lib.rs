@@ -1,5 +1,5 @@
 //! Runs a scenario against real processes on a real kernel, with the same fault schedule, workload and checks as the
-//! simulator. Linux only. See `docs/REAL.md` for the design and results.
+//! simulator. Linux only. See `docs/guides/real-processes.md` for the design and results.
 //!
 //! * `system_spec`: the file that describes a third-party system. `store`: clients for etcd and Redis, and adapters for
 //!   other stores.

@@ -23,7 +23,7 @@ use schism::host::external_io::ExternalIo;
 use schism::host::fabric::{Fabric, FabricConfig};
 use schism::host::processes::NodePanic;
 use schism::host::recorder::Recorder;
-use schism::run::{RunPlan, System, build_deployment, plan};
+use schism::run::{RunPlan, System, build_deployment, build_plan};
 use schism::scenario::Scenario;
 use schism::sim::Workload;
 use schism::systems::Cluster;

@@ -1,4 +1,4 @@
-//! RPCs of the built-in systems over real TCP, as a backend for [`Transport`](run_grader::host::transport::Transport).
+//! RPCs of the built-in systems over real TCP, as a backend for [`Transport`](schism::host::transport::Transport).
 //!
 //! Each frame has a four-byte length prefix. As in the simulator, each direction of calling has its own connection. A
 //! connection is abandoned after consecutive timeouts, because during a partition TCP would keep retransmitting with

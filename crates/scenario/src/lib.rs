@@ -106,13 +106,13 @@ pub struct Scenario {
     pub explicit: Option<ExplicitRun>,
 }
 
-/// An external program whose processes are the nodes. See `docs/NODES.md`.
+/// An external program whose processes are the nodes. See `docs/guides/external-programs.md`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeProgram {
     /// The command line that starts a node.
     pub nodes: String,
-    /// The workload that the nodes serve. See `docs/NODES.md` for the valid names.
+    /// The workload that the nodes serve. See `docs/reference/node-protocol.md` for the valid names.
     #[serde(default = "lin_kv")]
     pub service: String,
 }

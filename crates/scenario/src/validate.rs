@@ -188,7 +188,7 @@ pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
         let at = |field| path!["sites", index, field];
         let looks_like_a_node = site.name.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
         if !is_name(&site.name) || looks_like_a_node || site.name == "world" {
-            let help = format!("{NAME}; `world` and node names such as `n1` are reserved");
+            let help = format!("{NAME_HELP}; `world` and node names such as `n1` are reserved");
             return invalid(at("name"), format!("invalid site name `{}`", site.name), help);
         }
         if !names.insert(&site.name) {

@@ -25,7 +25,7 @@ export function searchRuns(runs, text) {
     }
     const node = run.nodes.find((item) => run.name(item).toLowerCase() === query);
     if (node) {
-      for (const span of run.roles.filter((role) => role.node === node && role.role !== "backup")) {
+      for (const span of run.roles.filter((role) => role.node === node && role.role !== "follower")) {
         found.push({ run, t: span.from, node, label: formatEvent(run, span.event) });
       }
       found.push({ run, t: 0, node, label: `${run.name(node)} at the start of the run` });

@@ -41,7 +41,7 @@ function rolesText(run, { up, paused, roles }) {
   if (!up) return "× crashed";
   const all = [...roles].map(([scope, { role, label, term }]) => {
     const of = scope === "all" ? "" : ` of ${run.sites[scope]?.name ?? scope}'s keys`;
-    const name = label ?? (run.isRaft ? { primary: "leader", backup: "follower" }[role] ?? role : role);
+    const name = label ?? role;
     return `${name}${of} (T${term})`;
   });
   return `${paused ? "‖ paused; " : ""}${all.join(", ") || "no role yet"}`;

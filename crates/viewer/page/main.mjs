@@ -177,7 +177,7 @@ function openLegendIfRoom() {
 
 /** Returns a one-sentence text alternative for a run's timeline. */
 function timelineAltText(run) {
-  const leaders = run.roles.filter(({ role }) => role === "primary").length;
+  const leaders = run.roles.filter(({ role }) => role === "leader").length;
   return `${formatCount(run.nodes.length, "node")}, ${formatCount(run.faults.length, "fault")}, ${formatCount(leaders, "leader term")}, `
     + `${formatCount(run.operations.length, "operation")}, ${formatCount(run.messages.length, "message")}.`;
 }

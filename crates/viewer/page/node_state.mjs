@@ -105,7 +105,7 @@ function setRole(state, field) {
   const shard = field("scope.shard");
   const [role, term] = [field("role"), field("term")];
   state.roles.set(shard === null ? "all" : String(shard), { role, label: field("label"), term });
-  if (shard === null && role === "primary") state.leader = state.node;
+  if (shard === null && role === "leader") state.leader = state.node;
   if (shard === null && role === "candidate") state.leader = null;
 }
 
@@ -148,7 +148,7 @@ const TRANSITIONS = {
     if (state.applied !== null) state.store = storeUpTo(commands, state.applied);
   },
   apply: (state, field, commands, events, i) => {
-    const requestId = requestIdOf(events, i, "tag");
+    const requestId = requestIdOf(events, i, "request_id");
     // Dual-primary reports only writes that took effect, whereas a log also holds commands that did not.
     const effect = commands.hasLog ? commands.effects.get(requestId) : writeOf(commands.operations.get(requestId));
     if (effect) put(state.store, effect);

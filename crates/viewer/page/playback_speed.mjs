@@ -39,7 +39,7 @@ export function findHighlights(runs, featured = null) {
   }
   const first = faults.reduce((best, fault) => (best && best.from <= fault.from ? best : fault), null);
   const found = runs.flatMap((run) => {
-    const elected = first && run.roles.find(({ role, scope, from }) => role === "primary" && scope === "all" && from > first.from);
+    const elected = first && run.roles.find(({ role, scope, from }) => role === "leader" && scope === "all" && from > first.from);
     return [run.scene.conflicts[0]?.at, elected?.from];
   });
   const edges = [...faults].sort((a, b) => a.from - b.from).slice(0, 3).flatMap(({ from, until }) => [from, until]);

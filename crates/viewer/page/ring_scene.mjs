@@ -111,7 +111,7 @@ function partitionAt(run, t) {
 function nodesAt(run, t) {
   return new Map(run.nodes.map((node) => {
     const now = run.scene.roles.get(node).filter(({ from, until }) => from <= t && t < until);
-    const leaderSpans = now.filter(({ role }) => role === "primary");
+    const leaderSpans = now.filter(({ role }) => role === "leader");
     const leaderFraction = leaderSpans.some(({ scope }) => scope === "all") ? 1 : leaderSpans.length / (run.scene.shards || 1);
     const stop = run.downtimes.findLast((span) => span.node === node && span.from <= t && t < span.until);
     return [node, {

@@ -166,8 +166,8 @@ function buildNodeTimelines({ events, nodes, end }) {
       const [role, term] = [events.field(i, "role"), events.field(i, "term")];
       begin(open, `${node} ${scope}`, roles, { node, scope, role, label: events.field(i, "label"), term, from: t, until: end, event: i });
       if (scope === "all") {
-        const leader = role === "primary" ? node : null;
-        if (role === "primary" || role === "candidate") begin(believed, node, beliefs, { node, leader, term, from: t, until: end });
+        const leader = role === "leader" ? node : null;
+        if (role === "leader" || role === "candidate") begin(believed, node, beliefs, { node, leader, term, from: t, until: end });
       }
     } else if (name === "vote") {
       const [term, leader] = [events.field(i, "term"), events.field(i, "candidate")];

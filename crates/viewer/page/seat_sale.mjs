@@ -59,9 +59,9 @@ function traceReplication(run) {
       // A client request is not replication: the receiving server decides itself.
       else if (message?.kind === "request") last.delete(node);
     } else if (name === "append") recordReceipt(node, requestIdOf(events, i, "command"), t);
-    else if (name === "acknowledge") acknowledged.set(requestIdOf(events, i, "tag"), t);
+    else if (name === "acknowledge") acknowledged.set(requestIdOf(events, i, "request_id"), t);
     else if (name === "apply") {
-      const requestId = requestIdOf(events, i, "tag");
+      const requestId = requestIdOf(events, i, "request_id");
       if (!run.isRaft) recordReceipt(node, requestId, t);
       applied.push({ node, t, requestId, receivedAt: receivedAt.get(`${node} ${requestId}`) ?? t, key: run.byRequestId.get(requestId)?.key ?? null });
     }
@@ -127,7 +127,7 @@ function chooseFeaturedSale(runs, seat) {
   const faultEnds = faults.map(({ until }) => until).filter((until) => until < end);
   const resolutions = runs.flatMap(({ scene }) => scene.sale.doubleSales.filter((purchase) => purchase.key === key && purchase.resolution).map((purchase) => purchase.resolution.t));
   const lastEventAt = Math.max(...seatPurchases.map((purchase) => purchase.end), ...faultEnds, ...resolutions);
-  const hasStableLeader = (run, t) => run.roles.some(({ role, from, until }) => role === "primary" && from <= t && t + STABLE_LEADER_MS <= until);
+  const hasStableLeader = (run, t) => run.roles.some(({ role, from, until }) => role === "leader" && from <= t && t + STABLE_LEADER_MS <= until);
   const changes = runs.flatMap((run) => run.roles.map(({ from }) => from)).filter((t) => t > lastEventAt).sort((a, b) => a - b);
   const stableAt = [lastEventAt, ...changes].find((t) => runs.every((run) => hasStableLeader(run, t))) ?? lastEventAt;
   const first = purchases.filter((purchase) => purchase.key === before?.key && purchase.start === purchases.find((other) => other.key === before.key).start);
@@ -185,7 +185,7 @@ function buildSaleCaptions(run, featured) {
     addCaption(fault.from, !isPartitioned ? "One link is down." : standby && !run.isRaft ? "The standby receives no more heartbeats." : "The network is partitioned.");
   }
   for (const { node, kind, from } of run.downtimes) addCaption(from, `${run.name(node)} ${kind === "down" ? "has crashed" : "is paused"}.`);
-  const leaders = run.roles.filter(({ role }) => role === "primary").slice(1);
+  const leaders = run.roles.filter(({ role }) => role === "leader").slice(1);
   for (const { node, from } of leaders) {
     const other = run.overlaps.some((overlap) => overlap.nodes.includes(node) && overlap.from <= from && from < overlap.until);
     if (other) addCaption(from, `${standby ? "The standby" : run.name(node)} takes over. Split-brain: two servers sell.`, "bad");

@@ -26,7 +26,7 @@ function faultsTable(run) {
 }
 
 function rolesTable(run) {
-  const spans = run.roles.filter(({ role }) => role === "primary");
+  const spans = run.roles.filter(({ role }) => role === "leader");
   return scrollableTable(headRow("node", "keys", "term", "from", "until"), spans.map((span) =>
     tableRow(run.name(span.node), span.scope === "all" ? "all" : `${run.sites[span.scope]?.name ?? span.scope}'s`, String(span.term), formatSeconds(span.from), formatSeconds(span.until))));
 }

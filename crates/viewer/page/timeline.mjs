@@ -174,19 +174,19 @@ function drawRoleBars(context, run, rows, scale, colours) {
     const y = row.y - row.ribbon / 2 + (span.scope === "all" ? 0 : shards.indexOf(span.scope) * height);
     const colour = termColour(colours, span.term);
     context.fillStyle = colour;
-    if (span.role === "primary") context.fillRect(box.x, y, box.width, height - (lanes > 1 ? 1 : 0));
+    if (span.role === "leader") context.fillRect(box.x, y, box.width, height - (lanes > 1 ? 1 : 0));
     else if (span.role === "candidate") drawStripes(context, box.x, y, box.width, height, colour);
     else {
       context.globalAlpha = 0.55;
       context.fillRect(box.x, y + height / 2 - 2, box.width, 3);
       context.globalAlpha = 1;
     }
-    const text = span.role === "backup" ? `T${span.term}` : span.scope === "all" ? `${span.label ?? (span.role === "primary" && run.isRaft ? "leader" : span.role)} T${span.term}`
+    const text = span.role === "follower" ? `T${span.term}` : span.scope === "all" ? `${span.label ?? span.role} T${span.term}`
       : `${run.sites[span.scope]?.name ?? span.scope}'s keys T${span.term}`;
-    if (span.role !== "backup" && box.width > 34 && height >= 8) {
+    if (span.role !== "follower" && box.width > 34 && height >= 8) {
       context.font = height < 12 ? `600 9px ${colours.small.slice(5)}` : colours.label;
       context.textAlign = "left";
-      context.fillStyle = span.role === "primary" ? colours.paper : colours.ink;
+      context.fillStyle = span.role === "leader" ? colours.paper : colours.ink;
       const shown = truncateToWidth(context, text, box.width - 8) || `T${span.term}`;
       if (span.role === "candidate") {
         const width = context.measureText(shown).width;

@@ -139,7 +139,7 @@ export function explainMinorityOutage(run, { minority, voters, votes, sites, pla
 
 /** Returns the stop for the first leader change after the fault starts. */
 function electionStop(run, fault) {
-  const leaders = run.roles.filter((span) => span.role === "primary" && span.scope === "all");
+  const leaders = run.roles.filter((span) => span.role === "leader" && span.scope === "all");
   const change = leaders.find((span, i) => i > 0 && span.node !== leaders[i - 1].node && (!fault || span.from >= fault.from));
   if (!change) return null;
   return {

@@ -51,9 +51,9 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Commit { .. } => concat!("commits up to ", entry!("upto")),
         EventKind::ApplyEntry { command: None, .. } => concat!("applies ", entry!("at")),
         EventKind::ApplyEntry { command: Some(_), .. } => concat!("applies ", entry!("at"), ": {command:command}"),
-        EventKind::Apply { entry: None, .. } => "applies {tag:command}",
-        EventKind::Apply { entry: Some(_), .. } => "applies {tag:command} from entry {entry.index}",
-        EventKind::Acknowledge { .. } => "acknowledges {tag:command} in term {term}",
+        EventKind::Apply { entry: None, .. } => "applies {request_id:command}",
+        EventKind::Apply { entry: Some(_), .. } => "applies {request_id:command} from entry {entry.index}",
+        EventKind::Acknowledge { .. } => "acknowledges {request_id:command} in term {term}",
         EventKind::SnapshotBuilt { upto: None, .. } => "builds an empty snapshot",
         EventKind::SnapshotBuilt { upto: Some(_), .. } => concat!("builds a snapshot up to ", entry!("upto")),
         EventKind::SnapshotInstalled { upto: None, .. } => "installs an empty snapshot",
@@ -66,8 +66,10 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Pause => "is paused",
         EventKind::Resume => "resumes",
         EventKind::Panic => "panics",
-        EventKind::Invoke { .. } => "client {client} invokes {operation:operation} as p{tag.session}#{tag.sequence}",
-        EventKind::Ask { .. } => "receives {tag:command} from a co-located client",
+        EventKind::Invoke { .. } => {
+            "client {client} invokes {operation:operation} as p{request_id.session}#{request_id.sequence}"
+        }
+        EventKind::Ask { .. } => "receives {request_id:command} from a co-located client",
         EventKind::Ok { .. } => "{operation:operation} is acknowledged",
         EventKind::Fail { .. } => "{operation:operation} fails",
         EventKind::Info { .. } => "{operation:operation} has an unknown outcome",

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 fn tutorial_path() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/TESTING.md")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guides/test-a-service.md")
 }
 
 /// Runs a shell command in this package's directory and returns its standard output.
@@ -72,7 +72,10 @@ fn tutorial_shows_the_actual_command_output() {
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(tutorial_path(), updated).unwrap();
     } else {
-        assert!(updated == text, "the tutorial differs from the output of its commands; BLESS=1 would write:\n{updated}");
+        assert!(
+            updated == text,
+            "the tutorial differs from the output of its commands; BLESS=1 would write:\n{updated}"
+        );
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::InjectedBug;
 use crate::acceptor::Acceptor;
-use crate::messages::{Accept, Ballot, Prepare, Promise, LockStatus, LockState};
+use crate::messages::{Accept, Ballot, LockState, LockStatus, Prepare, Promise};
 use crate::wire::acceptors::acceptors_client::AcceptorsClient;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -54,20 +54,31 @@ impl Proposer {
     ///
     /// # Errors
     /// Returns an error if no majority agrees. The error indicates whether the change may have taken effect.
-    pub async fn change(&self, lock: &str, change: impl Fn(&mut LockState) -> LockStatus) -> Result<LockStatus, ChangeError> {
+    pub async fn change(
+        &self,
+        lock: &str,
+        change: impl Fn(&mut LockState) -> LockStatus,
+    ) -> Result<LockStatus, ChangeError> {
         let (mut error, mut highest_seen) = (ChangeError::NotApplied, Ballot::default());
         for attempt_number in 1..=MAX_ATTEMPTS {
             match self.attempt(lock, highest_seen, &change).await {
                 AttemptOutcome::Done(status) => return Ok(status),
                 AttemptOutcome::NotPromised(higher) => highest_seen = highest_seen.max(higher),
-                AttemptOutcome::NotAccepted(higher) => (error, highest_seen) = (ChangeError::Unknown, highest_seen.max(higher)),
+                AttemptOutcome::NotAccepted(higher) => {
+                    (error, highest_seen) = (ChangeError::Unknown, highest_seen.max(higher))
+                }
             }
             tokio::time::sleep(BACKOFF * attempt_number * self.node as u32).await;
         }
         Err(error)
     }
 
-    async fn attempt(&self, lock: &str, highest_seen: Ballot, change: &impl Fn(&mut LockState) -> LockStatus) -> AttemptOutcome {
+    async fn attempt(
+        &self,
+        lock: &str,
+        highest_seen: Ballot,
+        change: &impl Fn(&mut LockState) -> LockStatus,
+    ) -> AttemptOutcome {
         let (ballot, own) = self.acceptor.next_ballot(lock, self.node, highest_seen);
         let prepare = Prepare { lock: lock.to_owned(), ballot };
         let send = |peer| {
@@ -81,7 +92,10 @@ impl Proposer {
             }
         };
         // Majorities intersect, so if a state was chosen, it is the one with the highest ballot here.
-        let latest = promises.into_iter().filter_map(|Promise { accepted, .. }| accepted).max_by_key(|accept_request| accept_request.ballot);
+        let latest = promises
+            .into_iter()
+            .filter_map(|Promise { accepted, .. }| accepted)
+            .max_by_key(|accept_request| accept_request.ballot);
         let mut state = latest.map(|accept| accept.state).unwrap_or_default();
         let status = change(&mut state);
         let accept = Accept { lock: lock.to_owned(), ballot, state };
@@ -93,8 +107,12 @@ impl Proposer {
         let accepted = self.await_majority(own, |accepted| accepted.promised == ballot, send).await;
         match accepted {
             Ok(_) => AttemptOutcome::Done(status),
-            Err(_) if self.bug == Some(InjectedBug::GrantsWithoutQuorum) && own.promised == ballot => AttemptOutcome::Done(status),
-            Err(others) => AttemptOutcome::NotAccepted(others.iter().map(|other| other.promised).max().unwrap_or(ballot)),
+            Err(_) if self.bug == Some(InjectedBug::GrantsWithoutQuorum) && own.promised == ballot => {
+                AttemptOutcome::Done(status)
+            }
+            Err(others) => {
+                AttemptOutcome::NotAccepted(others.iter().map(|other| other.promised).max().unwrap_or(ballot))
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::InjectedBug;
 use crate::acceptor::Acceptor;
-use crate::messages::{Accept, Accepted, Prepare, Promise, Request, LockStatus, LockState, CachedResponse};
+use crate::messages::{Accept, Accepted, CachedResponse, LockState, LockStatus, Prepare, Promise, Request};
 use crate::proposer::{ChangeError, Proposer};
 use crate::wire::acceptors::acceptors_server::{Acceptors, AcceptorsServer};
 use crate::wire::locks::locks_server::{Locks, LocksServer};
@@ -28,7 +28,11 @@ impl Acceptors for Acceptor {
 
 impl Proposer {
     /// Executes a request at most once, even if it arrives repeatedly.
-    async fn execute_once(&self, request: Request, change: impl Fn(&mut LockStatus)) -> Result<Response<LockStatus>, Status> {
+    async fn execute_once(
+        &self,
+        request: Request,
+        change: impl Fn(&mut LockStatus),
+    ) -> Result<Response<LockStatus>, Status> {
         let Request { lock, session, sequence, .. } = request;
         let change = |state: &mut LockState| {
             if let Some(cached) = state.sessions.get(&session).filter(|cached| cached.sequence >= sequence) {
@@ -42,7 +46,9 @@ impl Proposer {
             Ok(status) => Ok(Response::new(status)),
             // gRPC never generates this status itself, so the client knows that the service sent it.
             Err(ChangeError::NotApplied) => Err(Status::aborted("no majority; nothing was done")),
-            Err(ChangeError::Unknown) => Err(Status::unknown("no majority in time; it may have been done, or may yet be")),
+            Err(ChangeError::Unknown) => {
+                Err(Status::unknown("no majority in time; it may have been done, or may yet be"))
+            }
         }
     }
 }
@@ -76,7 +82,9 @@ impl Locks for Proposer {
         let read = |state: &mut LockState| state.status;
         match self.change(&request.into_inner().lock, read).await {
             Ok(status) => Ok(Response::new(status)),
-            Err(ChangeError::NotApplied | ChangeError::Unknown) => Err(Status::aborted("no majority; nothing was read")),
+            Err(ChangeError::NotApplied | ChangeError::Unknown) => {
+                Err(Status::aborted("no majority; nothing was read"))
+            }
         }
     }
 }

@@ -5,12 +5,12 @@ mod failing;
 
 use lock::InjectedBug;
 use lock::acceptor::Acceptor;
-use lock::messages::{Request, LockStatus};
+use lock::messages::{LockStatus, Request};
 use lock::proposer::Proposer;
 use lock::service::routes;
 use lock::wire::locks::locks_client::LocksClient;
 use schism::check::linearizability::model::Model;
-use schism::harness::{CallResult, CallRequest, WorkloadModel, Service};
+use schism::harness::{CallRequest, CallResult, Service, WorkloadModel};
 use schism::host::stream::StreamListener;
 use schism::host::{Host, grpc};
 use schism::kv::{self, Response};
@@ -130,11 +130,15 @@ async fn serve_with_builder(listener: StreamListener, routes: Routes) {
         response
     });
     let router = tonic::transport::Server::builder().layer(dated).add_routes(routes);
-    router.serve_with_incoming(grpc::IncomingConnections::from(listener)).await.expect("the listener accepts until it is dropped");
+    router
+        .serve_with_incoming(grpc::IncomingConnections::from(listener))
+        .await
+        .expect("the listener accepts until it is dropped");
 }
 
 fn endpoint(node: &str) -> Endpoint {
-    let endpoint = Endpoint::from_shared(format!("http://{node}:{PORT}")).expect("a host name is a valid URI authority");
+    let endpoint =
+        Endpoint::from_shared(format!("http://{node}:{PORT}")).expect("a host name is a valid URI authority");
     endpoint.connect_timeout(Duration::from_millis(300))
 }
 
@@ -224,8 +228,7 @@ fn release_ignores_holder() -> LockService {
 
 #[test]
 fn every_injected_bug_is_found() {
-    for test in ["grants_without_quorum", "volatile_acceptor", "release_ignores_holder"]
-    {
+    for test in ["grants_without_quorum", "volatile_acceptor", "release_ignores_holder"] {
         let report = failing::failure(test);
         assert!(report.contains("linearizability"), "{report}");
     }

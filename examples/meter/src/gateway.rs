@@ -48,7 +48,10 @@ where
 }
 
 /// Sends a request on a new connection. Returns `None` on any failure.
-async fn send_once<C>(request: Request<Empty<Bytes>>, dialing: impl Future<Output = std::io::Result<C>>) -> Option<HttpResponse>
+async fn send_once<C>(
+    request: Request<Empty<Bytes>>,
+    dialing: impl Future<Output = std::io::Result<C>>,
+) -> Option<HttpResponse>
 where
     C: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {

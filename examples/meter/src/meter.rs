@@ -27,7 +27,9 @@ impl Accounts {
         let key = request.headers().get(IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());
         match (request.method(), amount) {
             (&Method::GET, None) => text_response(StatusCode::OK, self.total(&customer).to_string()),
-            (&Method::POST, Some(Ok(amount))) => text_response(StatusCode::OK, self.add(&customer, amount, key).to_string()),
+            (&Method::POST, Some(Ok(amount))) => {
+                text_response(StatusCode::OK, self.add(&customer, amount, key).to_string())
+            }
             _ => text_response(StatusCode::BAD_REQUEST, "POST /CUSTOMER/AMOUNT or GET /CUSTOMER\n"),
         }
     }

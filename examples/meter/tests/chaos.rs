@@ -9,7 +9,7 @@ use meter::gateway::{RetryPolicy, forward};
 use meter::meter::Accounts;
 use meter::{IDEMPOTENCY_KEY, serve};
 use schism::check::linearizability::model::Model;
-use schism::harness::{CallResult, CallRequest, WorkloadModel, Service};
+use schism::harness::{CallRequest, CallResult, Service, WorkloadModel};
 use schism::host::Host;
 use schism::kv;
 use serde::Serialize;

@@ -4,9 +4,10 @@ import java.util.*;
 import java.util.function.Consumer;
 
 /**
-* A library for nodes that run in lockstep with schism. Copy it next to your program. See docs/NODES.md for the protocol
-* and Echo.java for a minimal node. A node must be idle between events: do not use threads, the system clock or randomness
-* other than {@link #random}. A body is a Map whose values are Map, List, String, Long, Double, Boolean or null.
+ * A library for nodes that run in lockstep with schism. Copy it next to your program. See
+ * docs/reference/node-protocol.md for the protocol and Echo.java for a minimal node. A node must be idle between events:
+ * do not use threads, the system clock or randomness other than {@link #random}. A body is a Map whose values are Map,
+ * List, String, Long, Double, Boolean or null.
  */
 public class Node {
     public record Message(String src, String dest, Map<String, Object> body) {}

@@ -1,4 +1,6 @@
-"""A library for nodes that run in lockstep with schism. Copy it next to your program. See docs/NODES.md.
+"""A library for nodes that run in lockstep with schism. Copy it next to your program.
+
+See docs/reference/node-protocol.md for the protocol.
 
     from node import Node
 

@@ -1,6 +1,6 @@
 //! A node without a network or a clock: its caller passes in messages and ticks, and sends its outgoing messages.
 
-use crate::kv::{KvRequest, Command, KvStore, KvResponse};
+use crate::kv::{Command, KvRequest, KvResponse, KvStore};
 use crate::storage::Disk;
 use omnipaxos::messages::Message;
 use omnipaxos::util::LogEntry;
@@ -68,7 +68,9 @@ impl Node {
     /// Submits a client's request. The result is sent through `reply`.
     pub fn submit(&mut self, command: Command, reply: oneshot::Sender<Reply>) {
         let immediate = match command.ask {
-            KvRequest::Get { key } if self.reads == ReadMode::Local => Some(Reply::Told(KvResponse::Value(self.store.get(key)))),
+            KvRequest::Get { key } if self.reads == ReadMode::Local => {
+                Some(Reply::Told(KvResponse::Value(self.store.get(key))))
+            }
             _ if self.paxos.get_current_leader().is_none() => Some(Reply::NoLeader),
             _ => None,
         };

@@ -4,11 +4,11 @@
 mod failing;
 
 use omnipaxos::messages::Message;
-use omnipaxos_kv::kv::{KvRequest, Command, KvResponse};
+use omnipaxos_kv::kv::{Command, KvRequest, KvResponse};
 use omnipaxos_kv::node::{Node, ReadMode, Reply};
 use omnipaxos_kv::storage::Disk;
 use omnipaxos_kv::wire::{read, write};
-use schism::harness::{CallResult, CallRequest, Cluster, KeyValue, Service, ClientError};
+use schism::harness::{CallRequest, CallResult, ClientError, Cluster, KeyValue, Service};
 use schism::host::Host;
 use schism::kv::{Key, Op, Response};
 use std::collections::BTreeMap;
@@ -65,7 +65,8 @@ async fn receive_from_peers(host: Host, events: mpsc::UnboundedSender<Event>) {
 /// Sends messages to one peer, reconnecting when the connection breaks.
 async fn send_to_peer(host: Host, pid: u64, mut messages: mpsc::UnboundedReceiver<Message<Command>>) {
     loop {
-        let connected = tokio::time::timeout(Duration::from_millis(400), host.connect(&format!("n{pid}"), PEER_PORT)).await;
+        let connected =
+            tokio::time::timeout(Duration::from_millis(400), host.connect(&format!("n{pid}"), PEER_PORT)).await;
         let Ok(Ok(mut stream)) = connected else {
             host.sleep(TICK).await;
             continue;

@@ -102,8 +102,11 @@ async fn handle_rpc(raft: &Node, store: &MemStateMachine, method: &str, request:
             type Parts = (VoteOf<TypeConfig>, SnapshotMetaOf<TypeConfig>, Vec<u8>);
             let (vote, meta, data): Parts = from_value(request)?;
             to_value(
-                raft.install_full_snapshot(vote, SnapshotOf::<TypeConfig, SnapshotBytes> { meta, snapshot: Cursor::new(data) })
-                    .await?,
+                raft.install_full_snapshot(
+                    vote,
+                    SnapshotOf::<TypeConfig, SnapshotBytes> { meta, snapshot: Cursor::new(data) },
+                )
+                .await?,
             )?
         }
         _ => to_value(match from_value(request)? {

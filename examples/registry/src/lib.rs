@@ -6,7 +6,7 @@
 //! * [`node`]: a running node and the client protocol.
 
 pub mod log;
-pub mod state_machine;
 pub mod node;
 pub mod router;
+pub mod state_machine;
 pub mod types;

@@ -2,9 +2,9 @@
 
 use openraft::Raft;
 use registry::log::LogStore;
-use registry::state_machine::RegistryStateMachine;
-use registry::node::{RegistryRequest, send_request, config, members, serve};
+use registry::node::{RegistryRequest, config, members, send_request, serve};
 use registry::router::Router;
+use registry::state_machine::RegistryStateMachine;
 use registry::types::{Production, Register};
 use std::error::Error;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A running node and the client protocol, in which each request and each response is one line of JSON.
 
 use crate::state_machine::RegistryStateMachine;
-use crate::types::{RegistryTypeConfig, Register};
+use crate::types::{Register, RegistryTypeConfig};
 use openraft::error::{CheckIsLeaderError, RaftError};
 use openraft::{BasicNode, Config, Raft, SnapshotPolicy};
 use serde::{Deserialize, Serialize};
@@ -57,7 +57,11 @@ pub fn members(nodes: u64) -> std::collections::BTreeMap<u64, BasicNode> {
 ///
 /// # Errors
 /// Returns an error if the connection fails or a request is malformed.
-pub async fn serve<C: RegistryTypeConfig>(connection: impl AsyncRead + AsyncWrite, raft: Raft<C>, machine: RegistryStateMachine) -> io::Result<()> {
+pub async fn serve<C: RegistryTypeConfig>(
+    connection: impl AsyncRead + AsyncWrite,
+    raft: Raft<C>,
+    machine: RegistryStateMachine,
+) -> io::Result<()> {
     let (read, mut write) = tokio::io::split(connection);
     let mut lines = BufReader::new(read).lines();
     while let Some(line) = lines.next_line().await? {
@@ -71,14 +75,21 @@ pub async fn serve<C: RegistryTypeConfig>(connection: impl AsyncRead + AsyncWrit
 ///
 /// # Errors
 /// Returns an error if the connection fails before a valid response arrives.
-pub async fn send_request(connection: impl AsyncRead + AsyncWrite, request: &RegistryRequest) -> io::Result<RegistryResponse> {
+pub async fn send_request(
+    connection: impl AsyncRead + AsyncWrite,
+    request: &RegistryRequest,
+) -> io::Result<RegistryResponse> {
     let (read, mut write) = tokio::io::split(connection);
     write.write_all(format!("{}\n", serde_json::to_string(request)?).as_bytes()).await?;
     let line = BufReader::new(read).lines().next_line().await?;
     Ok(serde_json::from_str(&line.ok_or(io::ErrorKind::UnexpectedEof)?)?)
 }
 
-async fn handle_request<C: RegistryTypeConfig>(request: RegistryRequest, raft: &Raft<C>, machine: &RegistryStateMachine) -> RegistryResponse {
+async fn handle_request<C: RegistryTypeConfig>(
+    request: RegistryRequest,
+    raft: &Raft<C>,
+    machine: &RegistryStateMachine,
+) -> RegistryResponse {
     match request {
         RegistryRequest::Register(register) => {
             let leader = raft.metrics().borrow().current_leader;

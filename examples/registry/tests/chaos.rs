@@ -2,15 +2,15 @@
 
 use openraft::{BasicNode, Entry, Raft};
 use registry::log::LogStore;
-use registry::state_machine::RegistryStateMachine;
-use registry::node::{RegistryRequest, RegistryResponse, send_request, config, members, serve};
+use registry::node::{RegistryRequest, RegistryResponse, config, members, send_request, serve};
 use registry::router::Router;
+use registry::state_machine::RegistryStateMachine;
 use registry::types::Register;
-use schism::harness::{CallResult, CallRequest, KeyValue, Service};
+use schism::harness::{CallRequest, CallResult, KeyValue, Service};
 use schism::host::Host;
 use schism::kv::{Op, Response};
-use schism::systems::raft::faulty_network::FaultyNetworkFactory;
 use schism::systems::raft::faulty_log::FaultyLog;
+use schism::systems::raft::faulty_network::FaultyNetworkFactory;
 use schism::systems::raft::observe::{ObservedLog, ObservedStateMachine};
 use schism::systems::raft::runtime::HostRuntime;
 use std::collections::BTreeMap;
@@ -49,7 +49,8 @@ impl Service for Registry {
         let network = FaultyNetworkFactory::new(self.router.clone(), host.clone());
         let observed = ObservedLog::new(FaultyLog::new(log, host.clone()), host.clone(), ());
         let applied = ObservedStateMachine::new(machine.clone(), host.clone(), ());
-        let raft = Raft::new(id, config(), network, observed, applied).await.expect("the node starts from its stored state");
+        let raft =
+            Raft::new(id, config(), network, observed, applied).await.expect("the node starts from its stored state");
         self.router.register(id, raft.clone());
         if id == 1 && !raft.is_initialized().await.expect("the node is running") {
             raft.initialize(members(nodes)).await.expect("an uninitialized node can initialize the cluster");
@@ -77,10 +78,12 @@ impl Service for Registry {
         };
         match send_request(connection, &request).await {
             Ok(RegistryResponse::Registered) => CallResult::Ok(Response::Done),
-            Ok(RegistryResponse::Address(address)) => {
-                CallResult::Ok(Response::Value(address.map(|value| value.parse().expect("only numbers are registered"))))
+            Ok(RegistryResponse::Address(address)) => CallResult::Ok(Response::Value(
+                address.map(|value| value.parse().expect("only numbers are registered")),
+            )),
+            Ok(RegistryResponse::NotLeader(leader)) => {
+                CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) }
             }
-            Ok(RegistryResponse::NotLeader(leader)) => CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) },
             Ok(RegistryResponse::Unknown) => CallResult::Unknown,
             Err(error) => error.into(),
         }

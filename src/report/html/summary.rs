@@ -71,7 +71,7 @@ fn render_card(run: &CompletedRun) -> String {
          <p class=\"sentence\">{sentence}</p>{because}{witness}{more}</section>",
         system = escape_html(&outcome.system),
         sentence = escape_html(&summarize(outcome)),
-        render_other_certificates = render_other_certificates(run),
+        more = render_other_certificates(run),
         digest = outcome.digest,
         short = &outcome.digest.to_string()[..12],
     )

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Help text for a fault that targets a role that no node reports.
 const ROLE_HELP: &str = "call Host::record_role(Role::Leader, Scope::All, term) when a node becomes leader, and with Role::Follower when \
- it steps down (external programs send a `role` line, see docs/NODES.md), or target a node by name";
+ it steps down (external programs send a `role` line, see docs/reference/node-protocol.md), or target a node by name";
 /// The message for a duplication-only fault in a system that uses only byte streams.
 const DUPLICATION_ON_STREAMS: &str = "duplication has no effect on byte streams, which discard duplicates; also set `loss_ppm`, `reorder_ppm` or \
  `jitter_ms`";

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
     use crate::history::OperationStatus;
     use crate::kv::{RequestId, Response};
-    use crate::run::plan;
+    use crate::run::build_plan;
 
     /// Returns the reasons for a history of (client, key, is write, start in seconds) tuples.
     fn reasons(faults: &str, operations: &[(u32, u32, bool, u64)]) -> String {
@@ -238,8 +238,8 @@ mod tests {
         let key = Key(1);
         let (put, get, delete) = (Op::Put { key, value: 1 }, Op::Get { key }, Op::Delete { key });
         let cas = Op::Cas { key, expected: None, new: 2 };
-        let kill = r#"faults = [{ at_ms = 5000, for_ms = 12000, fault = "kill", target = "n1" }]"#;
-        let both_reasons = |ops: &[(u32, Op, u64)]| (reasons_of(&partition(5000, 12_000), ops), reasons_of(kill, ops));
+        let crash = r#"faults = [{ at_ms = 5000, for_ms = 12000, fault = "crash", target = "n1" }]"#;
+        let both_reasons = |ops: &[(u32, Op, u64)]| (reasons_of(&partition(5000, 12_000), ops), reasons_of(crash, ops));
         let exercised: [&[(u32, Op, u64)]; 4] = [
             &[(0, put, 6), (1, put, 7), (0, get, 20)],
             &[(0, put, 1), (0, delete, 6), (1, get, 7)],
@@ -255,9 +255,9 @@ mod tests {
             &[(0, delete, 6), (1, get, 7), (0, put, 20), (0, get, 21)],
         ];
         for operations in unexercised {
-            let (cut, kill) = both_reasons(operations);
+            let (cut, crash) = both_reasons(operations);
             assert!(cut.ends_with("2 operations, of which none could contradict another"), "{operations:?}: {cut}");
-            assert!(kill.ends_with("2 operations, but no written value was read"), "{operations:?}: {kill}");
+            assert!(crash.ends_with("2 operations, but no written value was read"), "{operations:?}: {crash}");
         }
     }
 
@@ -276,15 +276,15 @@ mod tests {
         };
         assert!(flaps(599, 1000).starts_with("too short to be detected"));
         assert_eq!((flaps(600, 1000), flaps(599, 199)), (String::new(), String::new()));
-        let kill = r#"faults = [{ at_ms = 4500, for_ms = 1, fault = "kill", target = "n1" }]"#;
-        assert_eq!(reasons(kill, &busy), "", "operations shortly after a crash exercise it");
+        let crash = r#"faults = [{ at_ms = 4500, for_ms = 1, fault = "crash", target = "n1" }]"#;
+        assert_eq!(reasons(crash, &busy), "", "operations shortly after a crash exercise it");
         assert_eq!(
-            reasons(kill, &[(0, 1, true, 5), (0, 2, true, 5), (0, 1, false, 9)]),
+            reasons(crash, &[(0, 1, true, 5), (0, 2, true, 5), (0, 1, false, 9)]),
             "",
             "a later read could reveal a lost write"
         );
         assert_eq!(
-            reasons(kill, &[(0, 1, true, 5)]),
+            reasons(crash, &[(0, 1, true, 5)]),
             "not exercised: crash of n1, from 4.500 s to 4.501 s: 1 operation"
         );
     }
@@ -300,11 +300,11 @@ mod tests {
     fn fault_that_never_triggers_is_reported() {
         // The plan predates the run, so the triggered fault must be removed from it manually.
         let text = "version = 1\nname = \"aimed\"\ntitle = \"Aimed\"\nsites = [{ name = \"a\", nodes = 3, clients = 3 }]\n\
-                    faults = [{ at_ms = 5, for_ms = 900, when = { event = \"snapshot_built\" }, fault = \"kill\", target = \"@there\" }]";
+                    faults = [{ at_ms = 5, for_ms = 900, when = { event = \"snapshot_built\" }, fault = \"crash\", target = \"@there\" }]";
         let scenario = Scenario::parse("aimed", text).unwrap();
         let mut plan = build_plan(&scenario, 1);
         plan.world.schedule.faults.clear();
         let found = check(&scenario, &plan, &History::default(), true, &BTreeMap::new());
-        assert!(found[0].message.starts_with("never triggered: kill"), "{found:?}");
+        assert!(found[0].message.starts_with("never triggered: crash"), "{found:?}");
     }
 }

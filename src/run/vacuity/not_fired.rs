@@ -151,23 +151,23 @@ mod tests {
         let of_leader = |at_ms: u64, kind: &str| {
             format!(r#"{{ at_ms = {at_ms}, for_ms = 900, fault = "{kind}", target = "@leader" }}"#)
         };
-        let alone = outcome(&of_leader(1, "kill")).inconclusive;
+        let alone = outcome(&of_leader(1, "crash")).inconclusive;
         assert!(alone[0].starts_with("had no effect because no node held the role: crash of @leader"), "{alone:?}");
-        let after_another = outcome(&[of_leader(4000, "kill"), of_leader(4100, "pause")].join(", ")).inconclusive;
+        let after_another = outcome(&[of_leader(4000, "crash"), of_leader(4100, "pause")].join(", ")).inconclusive;
         assert_eq!(after_another, Vec::<String>::new());
     }
 
     #[test]
     fn redundant_fault_is_reported_as_having_no_effect() {
-        let kill = r#"fault = "kill", target = "n3""#;
+        let crash = r#"fault = "crash", target = "n3""#;
         let down = [
-            kill,
+            crash,
             r#"fault = "pause", target = "n3""#,
             r#"fault = "clock", target = "n3", offset_ms = 500"#,
             r#"fault = "slow_disk", target = "n3", extra_ms = 500"#,
         ];
         for fault in down {
-            assert!(reasons_when_nested(kill, fault).starts_with("had no effect: "), "{fault}");
+            assert!(reasons_when_nested(crash, fault).starts_with("had no effect: "), "{fault}");
         }
         let idle = [
             r#"fault = "isolate", target = "n3""#,
@@ -175,12 +175,12 @@ mod tests {
             r#"fault = "membership", voters = ["n1", "n2", "n3"]"#,
         ];
         for fault in idle {
-            assert!(reasons_when_nested(kill, fault).starts_with("had no effect: "), "{fault}");
+            assert!(reasons_when_nested(crash, fault).starts_with("had no effect: "), "{fault}");
         }
         let two = [
-            (kill, r#"fault = "power_loss", target = "n3""#),
-            (kill, r#"fault = "clock", target = "n3", drift_ppm = 100000"#),
-            (r#"fault = "pause", target = "n3""#, kill),
+            (crash, r#"fault = "power_loss", target = "n3""#),
+            (crash, r#"fault = "clock", target = "n3", drift_ppm = 100000"#),
+            (r#"fault = "pause", target = "n3""#, crash),
             (r#"fault = "partition", groups = [["n1"], ["n2"]]"#, r#"fault = "isolate", target = "n2""#),
         ];
         for (first, second) in two {

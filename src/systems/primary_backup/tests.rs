@@ -6,7 +6,7 @@ use crate::fault::kinds::{DiskErrors, Isolate, PowerLoss};
 use crate::fault::model::{Fault, FaultKind, MessageChaos, Target};
 use crate::fault::nemesis::Nemesis;
 use crate::rng::seeds::SeedRange;
-use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, plan, run_target};
+use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run_target};
 use crate::scenario::{Scenario, load};
 use crate::systems::Cluster;
 use crate::trace::{EventKind, Role};

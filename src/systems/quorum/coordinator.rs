@@ -95,7 +95,8 @@ impl QuorumNode {
             self.host.spawn(async move { node.call(peer, &message).await.map(|response| response_tx.send(response)) });
         }
         let node = self.clone();
-        self.host.spawn(async move { node.handle(message).await.map(|response| response_tx.send(response)) });
+        self.host
+            .spawn(async move { node.handle_peer_request(message).await.map(|response| response_tx.send(response)) });
         response_rx
     }
 

@@ -59,7 +59,7 @@ impl QuorumNode {
     }
 
     /// Handles a message and responds once the reported state is durable. Returns `None` if the disk has failed.
-    pub(crate) async fn handle(&self, message: ReplicaRequest) -> Option<ReplicaResponse> {
+    pub(crate) async fn handle_peer_request(&self, message: ReplicaRequest) -> Option<ReplicaResponse> {
         let (response, accessed_key) = match message {
             ReplicaRequest::Query { key, claim } => {
                 let is_claimed = claim.is_none_or(|(session, claim)| self.claim(session, claim));
@@ -172,7 +172,7 @@ impl supervisor::SupervisedNode for QuorumNode {
         if incoming.kind == MessageKind::Request {
             return Some(encode(&self.serve(decode(&incoming.payload)?).await));
         }
-        Some(encode(&self.handle(decode(&incoming.payload)?).await?))
+        Some(encode(&self.handle_peer_request(decode(&incoming.payload)?).await?))
     }
 
     async fn failed(&self) {

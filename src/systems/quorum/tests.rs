@@ -8,7 +8,7 @@ use crate::fault::nemesis::Nemesis;
 use crate::fault::topology::TargetRole;
 use crate::rng::seeds::SeedRange;
 use crate::run::System;
-use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, plan, run, run_target};
+use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run, run_target};
 use crate::scenario::{Scenario, load};
 use crate::systems::Cluster;
 
@@ -50,8 +50,8 @@ fn reads_and_writes_are_linearizable_without_faults() {
 
 #[test]
 fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
-    let links = ["partition", "one_way", "majorities_ring", "bridge", "flapping", "hold", "kill", "pause"];
-    let power = ["partition", "kill", "slow_disk", "disk_errors", "full_disk", "power_loss", "clock"];
+    let links = ["partition", "one_way", "majorities_ring", "bridge", "flapping", "hold", "crash", "pause"];
+    let power = ["partition", "crash", "slow_disk", "disk_errors", "full_disk", "power_loss", "clock"];
     for seed in SeedRange::from_env(5).unwrap().iter() {
         assert_no_violation(&with_nemesis("chaos", &links), seed);
         assert_no_violation(&with_nemesis("power-loss", &power), seed);
@@ -69,7 +69,7 @@ fn conflicting_cas_operations_can_both_succeed() {
 
 #[test]
 fn runs_are_deterministic() {
-    let scenario = with_nemesis("chaos", &["partition", "kill"]);
+    let scenario = with_nemesis("chaos", &["partition", "crash"]);
     let digest = || run(&scenario, System::QUORUM, 3, &RunOptions::default()).unwrap().outcome.digest;
     assert_eq!(digest(), digest());
 }

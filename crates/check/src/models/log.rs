@@ -205,7 +205,7 @@ impl<'a> LogHistory<'a> {
         for (at, operation) in events.operations.iter().enumerate() {
             match (&*operation.f, operation.completion, &operation.result) {
                 ("append", CompletionType::Fail, _) => {
-                    drop(log.failed.insert(log.values.intern_edn(&operation.argument), at))
+                    log.failed.insert(log.values.intern_edn(&operation.argument), at);
                 }
                 ("append", completion, result) => {
                     let argument = &operation.argument;

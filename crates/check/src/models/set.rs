@@ -194,7 +194,7 @@ impl<'a> SetHistory<'a> {
         for (at, operation) in events.operations.iter().enumerate() {
             match (&*operation.f, operation.completion, &operation.result) {
                 ("add", CompletionType::Fail, _) => {
-                    drop(set.failed.insert(set.values.intern_edn(operation.update_value()), at))
+                    set.failed.insert(set.values.intern_edn(operation.update_value()), at);
                 }
                 ("add", _, _) => set.adds.push((at, set.values.intern_edn(operation.update_value()))),
                 (_, CompletionType::Ok, Edn::Vector(result) | Edn::Set(result)) => {

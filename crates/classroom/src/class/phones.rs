@@ -154,7 +154,7 @@ async fn join(State((shared, path)): RouterState, request: Request) -> Result<Re
     let joined = shared.update(|class| class.players.join(&name, from, Instant::now()));
     // A rejected name is a normal response, which the page shows next to the input field.
     let token = joined.map_err(|reason| Rejection(StatusCode::OK, reason))?;
-    let cookie = format!("{COOKIE}={token}; Path={path}; Max-Age=86400; HttpOnly; SameSite=Strict");
+    let cookie = format!("{COOKIE_NAME}={token}; Path={path}; Max-Age=86400; HttpOnly; SameSite=Strict");
     Ok(([(header::SET_COOKIE, cookie)], text_response("application/json", "{}")).into_response())
 }
 

@@ -108,7 +108,7 @@ fn apply_overrides(
 /// has no simulation. Criteria with the same parameters share one run.
 ///
 /// # Errors
-/// Returns an error if the simulation cannot be run; see [`run_grader::run::run`].
+/// Returns an error if the simulation cannot be run; see [`schism::run::run`].
 ///
 /// # Panics
 /// Panics if the choice has not been validated or the lesson's code panics.

@@ -44,7 +44,7 @@ impl VariantComparison {
 /// Runs each variant on its own thread and compares the measurements with the predictions.
 ///
 /// # Errors
-/// Returns the error of the first variant that cannot be run; see [`run_grader::run::run`].
+/// Returns the error of the first variant that cannot be run; see [`schism::run::run`].
 ///
 /// # Panics
 /// Panics if the lesson's code panics.
@@ -118,7 +118,7 @@ fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<VariantRun>) -
 /// Runs one variant with the given setup.
 ///
 /// # Errors
-/// Returns an error if the simulation cannot be run; see [`run_grader::run::run`].
+/// Returns an error if the simulation cannot be run; see [`schism::run::run`].
 ///
 /// # Panics
 /// Panics if the lesson's code panics.

@@ -31,7 +31,7 @@ pub fn find_lesson(name: &str) -> Option<LessonFile> {
 }
 
 fn parse_builtin(builtin: &BuiltinLesson) -> LessonFile {
-    LessonFile::parse(&format!("stories/{}.toml", builtin.name), builtin.text).expect("built-in lessons are valid")
+    LessonFile::parse(&format!("lessons/{}.toml", builtin.name), builtin.text).expect("built-in lessons are valid")
 }
 
 /// Returns whether a TOML text is a lesson file rather than a scenario.

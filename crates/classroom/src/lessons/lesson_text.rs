@@ -137,7 +137,7 @@ impl LessonText {
     /// run.
     ///
     /// # Errors
-    /// Returns an error if a simulation cannot be run; see [`run_grader::run::run`].
+    /// Returns an error if a simulation cannot be run; see [`schism::run::run`].
     pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
         for mut question in std::mem::take(&mut self.questions) {
             let plays = question.choices.iter().filter_map(|choice| choice.simulation.as_ref());

@@ -101,7 +101,7 @@ pub trait LessonModel: ModelParameters + HasDescription + Send + Sync {
     /// Runs one variant.
     ///
     /// # Errors
-    /// Returns an error if the simulation cannot be run; see [`run_grader::run::run`].
+    /// Returns an error if the simulation cannot be run; see [`schism::run::run`].
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError>;
 }
 

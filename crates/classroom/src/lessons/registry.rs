@@ -24,7 +24,7 @@ macro_rules! lessons {
     ($($name:literal: $module:ident :: $model:ident;)*) => {
         $(impl HasDescription for super::$module::$model {
             fn description(&self) -> &'static ModelDescription {
-                const TEXT: &str = include_str!(concat!("../../stories/models/", $name, ".toml"));
+                const TEXT: &str = include_str!(concat!("../../lessons/models/", $name, ".toml"));
                 static PARSED: LazyLock<ModelDescription> = LazyLock::new(|| toml::from_str(TEXT).expect($name));
                 &PARSED
             }
@@ -33,7 +33,7 @@ macro_rules! lessons {
         /// All built-in lessons, in teaching order.
         pub static LESSONS: &[BuiltinLesson] = &[$(BuiltinLesson {
             name: $name,
-            text: include_str!(concat!("../../stories/", $name, ".toml")),
+            text: include_str!(concat!("../../lessons/", $name, ".toml")),
             parse_model: parse_model::<super::$module::$model>,
         }),*];
     };

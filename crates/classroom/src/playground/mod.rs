@@ -326,7 +326,7 @@ mod tests {
     /// A run configured in the browser replays with the same digest from its saved file.
     #[test]
     fn saved_run_replays_identically() {
-        let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "kill", "target": "n1"}]);
+        let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "crash", "target": "n1"}]);
         let response = run(json!({"scenario": "split-brain", "seed": "7", "faults": faults}), None);
         assert_eq!(response["kind"], "ran", "{response}");
         let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
@@ -347,7 +347,7 @@ mod tests {
         let faults = json!([
             {"at_ms": 1, "fault": "isolate", "target": "n5", "from_clients": true},
             {"at_ms": 2, "fault": "full_disk", "target": "west.nodes"},
-            {"at_ms": 3, "fault": "kill", "target": "@leader"},
+            {"at_ms": 3, "fault": "crash", "target": "@leader"},
         ]);
         let plan = send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "faults": faults}}));
         let field = |fault: usize, name: &str| plan["faults"][fault][name].clone();
@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn fork_matches_original_until_changed_fault() {
         let isolate = json!({"at_ms": 6000, "for_ms": 5000, "fault": "isolate", "target": "n2"});
-        let crash = json!({"at_ms": 9000, "for_ms": 3000, "fault": "kill", "target": "n1"});
+        let crash = json!({"at_ms": 9000, "for_ms": 3000, "fault": "crash", "target": "n1"});
         let base = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate]});
         let fork = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate, crash]});
         let response = run(fork, Some(base.clone()));
@@ -414,9 +414,9 @@ mod tests {
         assert!(error_message(run_request(setting("split-brain"), json!(["paxos"]))).contains("dual-primary"));
         assert!(error_message(run_request(setting("split-brain"), json!([]))).contains("at least one system"));
         let mut config = setting("split-brain");
-        config["faults"] = json!([{"at_ms": 1, "fault": "kill", "target": "n9"}]);
+        config["faults"] = json!([{"at_ms": 1, "fault": "crash", "target": "n9"}]);
         assert!(error_message(run_request(config.clone(), json!(["raft"]))).contains("n9"));
-        config["faults"] = json!([{"at_ms": 1, "fault": "kill", "target": "n1", "ponies": 1}]);
+        config["faults"] = json!([{"at_ms": 1, "fault": "crash", "target": "n1", "ponies": 1}]);
         assert!(error_message(run_request(config, json!(["raft"]))).contains("ponies"));
         let text = "version = 1\nname = \"x\"\n";
         assert!(error_message(json!({"ask": "plan", "setting": {"toml": text, "seed": 1}})).contains("title"));
@@ -425,7 +425,7 @@ mod tests {
     /// The title, description and expectations apply only to the original faults.
     #[test]
     fn edited_scenario_gets_new_title_and_no_expectations() {
-        let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "kill", "target": "n1"}]);
+        let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "crash", "target": "n1"}]);
         let setting = json!({"scenario": "split-brain", "seed": 7, "faults": faults});
         let plan = send(&json!({"ask": "plan", "setting": setting}));
         assert_eq!((&plan["title"], &plan["story"]), (&json!("split-brain with other faults"), &json!("")));

@@ -1,7 +1,7 @@
 //! Renders a lesson's results as a standalone HTML page: predictions and measurements, the load over time, and the
 //! timeline of every request.
 //!
-//! Like the HTML viewer ([`run_grader::report::page`]), the page makes no network requests and depends only on the
+//! Like the HTML viewer ([`schism::report::page`]), the page makes no network requests and depends only on the
 //! runs. Its content security policy allows only its own script and style, by hash.
 
 use super::lesson::LessonRunsView;
@@ -67,7 +67,7 @@ fn render_header(lesson_file: &LessonFile, comparison: &VariantComparison, comma
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lessons::{compare, find_lesson};
+    use crate::lessons::{compare_variants, find_lesson};
 
     fn render(title: &str) -> String {
         let mut lesson_file = find_lesson("retry-storm").unwrap();

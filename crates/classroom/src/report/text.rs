@@ -110,7 +110,7 @@ pub(crate) fn format_introduction(name: &str, title: &str, text: &[String], styl
 
 /// Formats the grade of an answer, such as `50 s: incorrect. The answer is 2.1 s.`
 pub(super) fn format_grade(chosen: &str, is_right: bool, solution: &str, style: TerminalStyle) -> String {
-    let (tone, word) = if is_right { (Highlight::Good, "correct") } else { (Tone::Bad, "incorrect") };
+    let (tone, word) = if is_right { (Highlight::Good, "correct") } else { (Highlight::Bad, "incorrect") };
     let summary = format!("{chosen}: {}.", style.paint(tone, word));
     // Omit the solution if it is identical. A correct number may still differ from the measured value.
     if chosen == solution { summary } else { format!("{summary} The answer is {solution}.") }

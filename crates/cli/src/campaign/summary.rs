@@ -334,8 +334,8 @@ mod tests {
     #[test]
     fn summary_lists_uncovered_fault_pairs() {
         let set = |kinds: &[&str]| kinds.iter().map(|kind| (*kind).to_owned()).collect::<BTreeSet<String>>();
-        let sets = BTreeSet::from([set(&["kill", "pause"]), set(&["clock", "kill"]), set(&[])]);
+        let sets = BTreeSet::from([set(&["crash", "pause"]), set(&["clock", "crash"]), set(&[])]);
         assert_eq!(uncovered_pairs(&sets), [["clock".to_owned(), "pause".to_owned()]]);
-        assert!(uncovered_pairs(&BTreeSet::from([set(&["clock", "kill", "pause"])])).is_empty());
+        assert!(uncovered_pairs(&BTreeSet::from([set(&["clock", "crash", "pause"])])).is_empty());
     }
 }

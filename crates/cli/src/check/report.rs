@@ -6,7 +6,7 @@ use schism::check::linearizability::explain::TimelineDetail;
 use schism_viewer::style::{pluralize, wrap_with_prefix};
 use serde::{Serialize, Serializer};
 
-/// The report for one history. The serialized fields are public API (docs/COMMANDS.md). The optional ones are null for
+/// The report for one history. The serialized fields are public API (docs/reference/command-line.md). The optional ones are null for
 /// models other than registers.
 #[derive(Default, Serialize)]
 pub(crate) struct CheckReport {

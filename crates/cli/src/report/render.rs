@@ -5,7 +5,7 @@ use schism::run::Simulator;
 use schism_viewer::style::{Highlight, TerminalStyle, wrap_with_prefix};
 use serde::Serialize;
 
-/// The result of a command. Its serialized fields are public API (`docs/COMMANDS.md`).
+/// The result of a command. Its serialized fields are public API (`docs/reference/command-line.md`).
 pub trait Report: Serialize + Sized {
     /// The `kind` field of the report's JSON line.
     const KIND: &'static str;

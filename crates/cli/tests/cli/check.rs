@@ -293,7 +293,7 @@ fn verification_out_of_budget_keeps_verdict() {
 #[test]
 fn published_histories_script_detects_wrong_verdict() {
     let dir = TestDir::new();
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories/judge");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories/check-published");
     let run_script = |dir: &std::path::Path| {
         let output = std::process::Command::new(script).arg(dir).arg(env!("CARGO_BIN_EXE_schism")).output().unwrap();
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())

@@ -1,4 +1,4 @@
-//! Tests that exit codes and JSON lines match `docs/COMMANDS.md`.
+//! Tests that exit codes and JSON lines match `docs/reference/command-line.md`.
 
 use super::test_dir::{BRIEF, CommandOutput, TestDir, missing_fields};
 use super::transcript::assert_transcript;

@@ -188,11 +188,11 @@ fn git_bisect_works_with_replay_exit_codes() {
         run("git", &["add", "schism"]);
         run("git", &["commit", "--quiet", "-m", &format!("commit {number}")]);
     }
-    let doc = include_str!("../../../../docs/COMMANDS.md");
+    let doc = include_str!("../../../../docs/reference/command-line.md");
     let line = doc.lines().find(|line| line.contains("git bisect run")).unwrap().trim();
     let line = line.replace("cargo build --locked", "true").replace("target/debug/schism", "./schism");
     run("git", &["bisect", "start", "HEAD", "HEAD~4"]);
-    let said = run("sh", &["-c", &format!("{} || true", line.replace("FILE", RECORDED))]);
+    let said = run("sh", &["-c", &format!("{line} || true")]);
     // The skipped commit lies between the last good and the first bad one.
     assert!(said.contains("commit 3") || said.contains("only 'skip'ped commits left"), "{said}");
     assert!(!said.contains("commit 1 is the first bad"), "{said}");

@@ -234,7 +234,7 @@ fn unbounded_sweep_stops_on_time_or_failure_limit() {
 fn inconclusive_seed_does_not_stop_until_failure() {
     let dir = TestDir::new();
     // No run reaches this coverage point, so every seed is inconclusive.
-    let required = "version = 1\nsituations = [\"learner_by_snapshot\"]";
+    let required = "version = 1\ncoverage = [\"learner_by_snapshot\"]";
     dir.write("asked.toml", &SMALL.replace("version = 1", required));
     let output = dir.run("sweep asked.toml --seeds 4 --until-failure --jobs 1 --format json");
     let summary = output.last();

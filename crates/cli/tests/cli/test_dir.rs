@@ -115,7 +115,7 @@ impl CommandOutput {
 
 /// Returns the documented fields for each kind of JSON line.
 fn documented_fields() -> BTreeMap<String, Vec<String>> {
-    let doc = include_str!("../../../../docs/COMMANDS.md");
+    let doc = include_str!("../../../../docs/reference/command-line.md");
     let mut fields: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut inside = false;
     for line in doc.lines() {

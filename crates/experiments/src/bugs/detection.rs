@@ -72,7 +72,7 @@ impl DetectionStats {
 
 /// The result of running one seed with an injected bug.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum SeedResult {
+enum DetectionResult {
     NotDetected,
     /// The checks that failed, in priority order.
     Detected(Vec<CheckName>),
@@ -92,18 +92,22 @@ fn failed_checks(outcome: &RunOutcome) -> Vec<CheckName> {
 ///
 /// # Panics
 /// Panics if a run is rejected or the seed does not replay identically. An injected bug causes neither.
-fn classify_seed(scenario: &Scenario, bug: Bug, seed: u64, options: &RunOptions) -> SeedResult {
+fn classify_seed(scenario: &Scenario, bug: Bug, seed: u64, options: &RunOptions) -> DetectionResult {
     let run_system = |system| run(scenario, system, seed, options).expect("the embedded scenario is valid").outcome;
     let outcome = run_system(bug.system());
     let checks = failed_checks(&outcome);
     if checks.is_empty() {
-        return if outcome.verdict == Verdict::Violation { SeedResult::Panic } else { SeedResult::NotDetected };
+        return if outcome.verdict == Verdict::Violation {
+            DetectionResult::Panic
+        } else {
+            DetectionResult::NotDetected
+        };
     }
     if run_system(bug.info().base.system()).verdict == Verdict::Violation {
-        return SeedResult::BaselineFails;
+        return DetectionResult::BaselineFails;
     }
     assert_eq!(run_system(bug.system()).digest, outcome.digest, "seed {seed} of {bug} does not replay");
-    SeedResult::Detected(checks)
+    DetectionResult::Detected(checks)
 }
 
 /// Measures the number of seeds needed to detect `bug`. Calls `on_seed` after each counted seed.
@@ -135,15 +139,15 @@ pub(crate) fn measure_detection(
                     spent += 1;
                     on_seed();
                     match result {
-                        SeedResult::Completed(SeedResult::Detected(checks)) => {
+                        SeedResult::Completed(DetectionResult::Detected(checks)) => {
                             is_found = true;
                             stats.first_seed = stats.first_seed.or(Some(seed));
                             stats.primary_check = stats.primary_check.or(checks.first().copied());
                             checks.into_iter().for_each(|check| *stats.checks.entry(check).or_default() += 1);
                         }
-                        SeedResult::Completed(SeedResult::NotDetected) => {}
-                        SeedResult::Completed(SeedResult::BaselineFails) => stats.baseline_failures += 1,
-                        SeedResult::Completed(SeedResult::Panic) | SeedResult::Panicked(_) => stats.panics += 1,
+                        SeedResult::Completed(DetectionResult::NotDetected) => {}
+                        SeedResult::Completed(DetectionResult::BaselineFails) => stats.baseline_failures += 1,
+                        SeedResult::Completed(DetectionResult::Panic) | SeedResult::Panicked(_) => stats.panics += 1,
                         SeedResult::Hung => stats.hangs += 1,
                     }
                 },

@@ -21,7 +21,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The file updated by `--write`, relative to the repository root.
-const REPORT_PATH: &str = "docs/BUGS.md";
+const REPORT_PATH: &str = "docs/results/injected-bugs.md";
 /// The budget for shrinking one failure, in simulated seconds.
 const SHRINK_BUDGET_S: u64 = 3000;
 
@@ -51,7 +51,7 @@ pub struct BugsArgs {
     /// Wall-clock limit per seed, in seconds.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
     seed_timeout: u64,
-    /// Update docs/BUGS.md in the current checkout.
+    /// Update docs/results/injected-bugs.md in the current checkout.
     #[arg(long, conflicts_with_all = ["names", "held_out"], requires = "measure")]
     write: bool,
 }

@@ -253,7 +253,7 @@ fn save_scenario(scenario: &Scenario, occurrence: u64) -> Result<Option<PathBuf>
 }
 
 impl Report for FailureReport<'_> {
-    const KIND: &'static str = "failure";
+    const KIND: &'static str = "fuzz_failure";
 
     fn describe(&self, text: &mut TextBuilder) {
         let Some(replay) = &self.replay else { return };

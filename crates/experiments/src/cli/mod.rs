@@ -15,11 +15,11 @@ pub enum ExperimentCommand {
     #[command(after_help = "Example:\n  cargo experiments fuzz chaos --system raft --time-limit 5m")]
     Fuzz(fuzz::FuzzArgs),
     /// Compare systems across the scenarios listed in a table file.
-    #[command(after_help = "Example:\n  cargo experiments table sims/tables/ladder.toml --seeds 5")]
+    #[command(after_help = "Example:\n  cargo experiments table sims/tables/replication-designs.toml --seeds 5")]
     Table(table::TableArgs),
     /// List the injected bugs, or measure how many seeds are needed to detect each.
     #[command(after_help = "Example:\n  cargo experiments bugs lease-read --measure")]
-    BugsArgs(bugs::BugsArgs),
+    Bugs(bugs::BugsArgs),
     /// Show reproductions of real bugs in published consensus engines.
     #[command(after_help = "Example:\n  cargo experiments upstream list")]
     Upstream(upstream::UpstreamArgs),

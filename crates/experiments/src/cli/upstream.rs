@@ -84,7 +84,7 @@ impl Report for ListFooter {
 
     fn describe(&self, text: &mut TextBuilder) {
         text.line(format!("\nTo show the details of a bug:\n  {} upstream show NAME", Program::EXPERIMENTS));
-        text.line("To replay it with and without the fix, in a checkout:\n  examples/museum/run NAME");
+        text.line("To replay it with and without the fix, in a checkout:\n  examples/upstream/run NAME");
     }
 }
 
@@ -108,7 +108,7 @@ fn describe_releases(reproduction: &Reproduction) -> String {
 fn common_json_fields(reproduction: &Reproduction) -> Value {
     let Reproduction { scenario, bug } = reproduction;
     json!({
-        "name": scenario.name, "title": scenario.title, "engine": bug.engine, "affected": label.bad, "fix": bug.fix,
+        "name": scenario.name, "title": scenario.title, "engine": bug.engine, "affected": bug.affected, "fix": bug.fix,
         "checks": reproduction.recording().verdict.checks, "reports": bug.reports,
     })
 }
@@ -169,7 +169,7 @@ impl Report for ReproductionDetails<'_> {
         };
         let affected = format!("{} {}", bug.engine, bug.affected);
         text.paragraph(None, format!("To replay it with {affected} (fails) and with {fix} (passes), in a checkout:"));
-        text.line(format!("  examples/museum/run {name}"));
+        text.line(format!("  examples/upstream/run {name}"));
         text.line(format!("File: {}", upstream::reproduction_path(name)));
     }
 }

@@ -6,7 +6,7 @@
 //! * A significant event together with the cluster state: each node's role, its log relative to the longest log and the
 //!   commit index, whether it is running, and the active fault families. Node identities are ignored.
 //! * Two consecutive significant events on one node, with the time between them rounded to a power of two.
-//! * A pair of coverage points ([`run_grader::scenario::Coverage`]) with their hit counts.
+//! * A pair of coverage points ([`schism::scenario::Coverage`]) with their hit counts.
 //! * A near miss: an entry committed with at most one spare replica, an acknowledgement from a deposed leader, or a
 //!   power loss with unsynced writes.
 

@@ -111,9 +111,9 @@ fn fault_kinds_match_trigger_event() {
         kinds.sort_unstable();
         kinds
     };
-    let kinds = ["kill", "latency", "power_loss", "clock"];
-    assert_eq!(relevant(&kinds, TriggerEvent::VoteSaved), ["kill", "power_loss"]);
-    assert_eq!(relevant(&kinds, TriggerEvent::LeaderElected), ["clock", "kill", "latency"]);
+    let kinds = ["crash", "latency", "power_loss", "clock"];
+    assert_eq!(relevant(&kinds, TriggerEvent::VoteSaved), ["crash", "power_loss"]);
+    assert_eq!(relevant(&kinds, TriggerEvent::LeaderElected), ["clock", "crash", "latency"]);
     assert_eq!(
         relevant(&["latency"], TriggerEvent::VoteSaved),
         ["latency"],

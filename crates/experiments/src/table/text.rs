@@ -8,6 +8,9 @@ use std::fmt::Write;
 /// The width of the row labels, in columns.
 const LABEL_WIDTH: usize = 14;
 
+/// The width at which Markdown prose is wrapped, in columns.
+const MARKDOWN_WIDTH: usize = 120;
+
 /// The layout of one metric's table. The longer of the system and scenario lists forms the rows.
 struct Grid<'a> {
     columns: Vec<&'a str>,
@@ -68,7 +71,7 @@ impl ComparisonTable {
     pub(crate) fn to_markdown(&self, command: &str) -> String {
         let (plan, grid) = (&self.spec, self.grid());
         let mut page = format!(
-            "# {}\n\n{}\n\nGenerated with {} per cell by:\n\n    {command}\n",
+            "# {}\n\n{}\n\nGenerated with {} per cell by:\n\n```sh\n{command}  # long-running\n```\n",
             plan.title,
             plan.text.trim(),
             pluralize(self.seeds, "seed")
@@ -76,7 +79,8 @@ impl ComparisonTable {
         for metric in &plan.metrics {
             let (name, description) = metric.name_and_description();
             let names: Vec<String> = grid.columns.iter().map(|name| format!(" `{name}` |")).collect();
-            let _ = writeln!(page, "\n## {}{}\n\n{}.\n", name[..1].to_uppercase(), &name[1..], capitalize(description));
+            let description = wrap(&format!("{}.", capitalize(description)), MARKDOWN_WIDTH, 0);
+            let _ = writeln!(page, "\n## {}\n\n{description}\n", capitalize(name));
             let _ = writeln!(page, "| |{}\n|{}", names.concat(), "---|".repeat(names.len() + 1));
             for (name, cells) in &grid.rows {
                 let cells: String = cells.iter().map(|cell| format!(" {} |", markdown_cell(cell, *metric))).collect();
@@ -85,8 +89,8 @@ impl ComparisonTable {
         }
         let notes = plan.systems.iter().map(|row| (row.name.name(), &row.note));
         let notes = notes.chain(plan.scenarios.iter().map(|column| (column.title(), &column.note)));
-        let notes = notes.filter_map(|(name, note)| Some(format!("* `{name}`: {}\n", note.as_ref()?)));
-        let notes: String = notes.collect();
+        let notes = notes.filter_map(|(name, note)| Some(format!("* `{name}`: {}", note.as_ref()?)));
+        let notes: String = notes.map(|note| wrap(&note, MARKDOWN_WIDTH, 2) + "\n").collect();
         if notes.is_empty() { page } else { format!("{page}\n## Notes\n\n{notes}") }
     }
 }

@@ -1,10 +1,10 @@
 //! Reproductions of real bugs in published consensus engines.
 //!
-//! Each reproduction is a file in `crates/experiments/museum/`. It contains a shrunk recording and an `[upstream]`
+//! Each reproduction is a file in `crates/experiments/upstream/`. It contains a shrunk recording and an `[upstream]`
 //! table that names the affected release, the fix and the upstream reports, and maps each step of the run to lines in
 //! the published source.
 //!
-//! `examples/museum/run` builds both releases and shows that one fails and the other passes. The engine versions in
+//! `examples/upstream/run` builds both releases and shows that one fails and the other passes. The engine versions in
 //! this build do not have the bugs, so the same files pass here.
 
 mod metadata;
@@ -16,9 +16,9 @@ use toml::de::DeTable;
 
 macro_rules! reproductions {
     ($($name:literal),* $(,)?) => {
-        /// The name and contents of each file in `crates/experiments/museum/`, in presentation order.
+        /// The name and contents of each file in `crates/experiments/upstream/`, in presentation order.
         const REPRODUCTIONS: &[(&str, &str)] =
-            &[$(($name, include_str!(concat!("../../museum/", $name, ".toml")))),*];
+            &[$(($name, include_str!(concat!("../../upstream/", $name, ".toml")))),*];
     };
 }
 
@@ -106,7 +106,7 @@ pub fn reproduction_names() -> Vec<&'static str> {
 
 /// Returns the path of a reproduction's file, relative to the repository root.
 pub fn reproduction_path(name: &str) -> String {
-    format!("crates/experiments/museum/{name}.toml")
+    format!("crates/experiments/upstream/{name}.toml")
 }
 
 fn parse_embedded((name, text): &(&str, &str)) -> Reproduction {

@@ -34,10 +34,10 @@ pub(crate) struct CourseArgs {
 #[derive(Subcommand)]
 enum CourseCommand {
     /// List the steps, or show one step's assignment and trials.
-    #[command(after_help = "Example:\n  schism-nodes course list echo")]
+    #[command(after_help = "Example:\n  schism-nodes course list elections")]
     List(List),
     /// Run the submitted programs and report the points for each step.
-    #[command(after_help = "Example:\n  schism-nodes course grade submissions --step echo")]
+    #[command(after_help = "Example:\n  schism-nodes course grade submissions --step elections")]
     Grade(Grade),
 }
 

@@ -3,7 +3,7 @@
 
 use super::ClusterState;
 use super::child::abbreviate;
-use super::mail::{NodeResponse, OutgoingMessage, PendingRequest};
+use super::mail::{NodeResponse, OutgoingEnvelope, PendingRequest};
 use super::output::{BodyHeader, Envelope};
 use super::workload::{ClientInvocation, Exchange, NodeWorkload, response_field};
 use schism::host::lock;
@@ -92,7 +92,7 @@ impl RequestTracker {
         let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
         let envelope = Envelope { src: name, dest: fabric.name(node).to_owned(), body, header };
         let class = MessageKind::Request;
-        let outgoing = OutgoingMessage {
+        let outgoing = OutgoingEnvelope {
             envelope,
             class,
             cause: None,

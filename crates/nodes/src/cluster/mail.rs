@@ -114,8 +114,8 @@ impl MessageRouter {
 
     /// Sends a message as a datagram, which may be delayed, duplicated or lost. Messages to `HostId::WORLD` go to a
     /// built-in service.
-    pub(crate) fn send(self: &Arc<Self>, fabric: &Fabric, from: HostId, to: HostId, outgoing: OutgoingMessage) {
-        let OutgoingMessage { envelope, class, cause, attempt_key: attempt_id, term } = outgoing;
+    pub(crate) fn send(self: &Arc<Self>, fabric: &Fabric, from: HostId, to: HostId, outgoing: OutgoingEnvelope) {
+        let OutgoingEnvelope { envelope, class, cause, attempt_key: attempt_id, term } = outgoing;
         let payload = envelope.body.get().as_bytes();
         let sent = fabric.send(OutgoingMessage { from, to, class, cause, payload, attempt_number: attempt_id });
         fabric.recorder().label_last_event(from, &envelope.header.kind);
@@ -140,12 +140,12 @@ impl MessageRouter {
         let node = fabric.host(&envelope.dest).filter(|node| fabric.is_node(*node));
         let Some(to) = node.or_else(|| self.client_host(&envelope.dest)) else { return };
         let (class, cause) = (meta.class.reply(), Some(meta.message));
-        self.send(fabric, HostId::WORLD, to, OutgoingMessage { envelope, class, cause, attempt_key: None, term: 0 });
+        self.send(fabric, HostId::WORLD, to, OutgoingEnvelope { envelope, class, cause, attempt_key: None, term: 0 });
     }
 }
 
 /// A message to send, with its routing metadata.
-pub(crate) struct OutgoingMessage {
+pub(crate) struct OutgoingEnvelope {
     /// The message.
     pub envelope: Envelope,
     /// The message kind, for faults that target specific kinds.

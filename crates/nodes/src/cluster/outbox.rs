@@ -3,7 +3,7 @@
 use super::ClusterState;
 use super::builtin_services::is_service;
 use super::child::abbreviate;
-use super::mail::{Mailbox, OutgoingMessage};
+use super::mail::{Mailbox, OutgoingEnvelope};
 use super::output::{BodyHeader, Envelope, RawMessage};
 use schism::host::Host;
 use schism::host::network::MessageMeta;
@@ -49,7 +49,7 @@ impl Outbox<'_> {
                 fabric,
                 self.host.id(),
                 to,
-                OutgoingMessage { envelope, class, cause, attempt_key: None, term: 0 },
+                OutgoingEnvelope { envelope, class, cause, attempt_key: None, term: 0 },
             );
             return Ok(());
         }
@@ -67,7 +67,7 @@ impl Outbox<'_> {
             fabric,
             self.host.id(),
             client,
-            OutgoingMessage { envelope, class, cause, attempt_key: attempt_id, term },
+            OutgoingEnvelope { envelope, class, cause, attempt_key: attempt_id, term },
         );
         Ok(())
     }

@@ -1,5 +1,5 @@
 //! A course in which students build a replicated store in steps. Each step has trials that a program must pass, and
-//! hints for failures (see `docs/COURSE.md`).
+//! hints for failures (see `docs/guides/course.md`).
 //!
 //! A course consists of a TOML file and the scenarios that it references. A *trial* is a scenario with a set of seeds.
 //! *Practice* seeds are public, while *held-out* seeds are derived from the instructor's secret salt.

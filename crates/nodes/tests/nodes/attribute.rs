@@ -1,4 +1,4 @@
-//! Tests of external programs under `#[run_grader::test]`. Tests that must fail are ignored and run as subprocesses by
+//! Tests of external programs under `#[schism::test]`. Tests that must fail are ignored and run as subprocesses by
 //! the others.
 
 use schism::run::System;

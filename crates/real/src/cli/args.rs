@@ -43,9 +43,9 @@ pub enum RealSubcommand {
 pub struct RealRunArgs {
     #[command(flatten)]
     scenario: ScenarioArgs,
-    /// System to run: a third-party system (etcd, redis-sentinel, mongodb, nats, postgres, ...; see docs/REAL.md), a
+    /// System to run: a third-party system (etcd, redis-sentinel, mongodb, nats, postgres, ...; see docs/guides/real-processes.md), a
     /// built-in system (raft, dual-primary, ...) or the path of a system file
-    #[arg(long, value_name = "NAME|FILE", default_value = "etcd")]
+    #[arg(long = "system", value_name = "NAME|FILE", default_value = "etcd")]
     system_arg: String,
     #[command(flatten)]
     seed: SeedArg,

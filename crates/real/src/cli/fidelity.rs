@@ -6,7 +6,7 @@ use crate::{CrashModelArg, SystemUnderTest, ineffective};
 use clap::Args;
 use schism::report::json_lines;
 use schism::rng::seeds::SeedRange;
-use schism::run::{RunOptions, plan, run};
+use schism::run::{RunOptions, build_plan, run};
 use schism::scenario::{self, Scenario};
 use schism_cli::{CliError, CommandStatus, Terminal, load_scenario};
 

@@ -1,6 +1,6 @@
 //! Clients for third-party stores, over real TCP connections.
 //!
-//! A [`StoreClient`] implements one protocol. The testbed's clients ([`run_grader::clients`]) follow their scripts and
+//! A [`StoreClient`] implements one protocol. The testbed's clients ([`schism::clients`]) follow their scripts and
 //! record the history. A store client sends one operation at a time and reports what is known about its outcome.
 
 mod adapter;

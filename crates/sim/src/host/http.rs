@@ -4,7 +4,7 @@
 //!   and serve `TokioIo::new(listener.accept().await)`.
 //! * For a client, use [`HttpConnector`] with `hyper_util`'s pooled client, or a [`Stream`](super::stream::Stream) with
 //!   `hyper::client::conn`.
-//! * For tonic, see `run_grader::host::grpc` (feature `tonic`).
+//! * For tonic, see `schism::host::grpc` (feature `tonic`).
 //!
 //! [`HostExecutor`] spawns the tasks of these libraries with [`Host::spawn`], so that a pause stops them.
 

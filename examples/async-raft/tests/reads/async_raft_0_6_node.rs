@@ -91,7 +91,9 @@ impl Engine for Node {
                     }
                 }
                 let state_machine = self.store.get_state_machine().await;
-                Reply::Told(Response::Value(state_machine.client_status.get(&client).map(|status| status.parse().unwrap())))
+                Reply::Told(Response::Value(
+                    state_machine.client_status.get(&client).map(|status| status.parse().unwrap()),
+                ))
             }
             Err(ClientReadError::ForwardToLeader(leader)) => Reply::NotHere(leader),
             Err(_) => Reply::NotHere(None),

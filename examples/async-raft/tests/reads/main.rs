@@ -1,9 +1,9 @@
 //! Checks the linearizable reads of async-raft and openraft.
 
-mod openraft_0_7_node;
 mod async_raft_0_6_node;
 #[path = "../../../failing/mod.rs"]
 mod failing;
+mod openraft_0_7_node;
 
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;
@@ -64,12 +64,12 @@ where
 {
     let listener = TcpListener::bind(("0.0.0.0", port)).await.unwrap();
     while let Ok((stream, _)) = listener.accept().await {
-       let handler = handler.clone();
+        let handler = handler.clone();
         tokio::spawn(async move {
             let (mut stream, mut request) = (BufReader::new(stream), String::new());
             stream.read_line(&mut request).await?;
-           let response = handler(serde_json::from_str(&request)?).await? + "\n";
-           anyhow::Ok(stream.write_all(response.as_bytes()).await?)
+            let response = handler(serde_json::from_str(&request)?).await? + "\n";
+            anyhow::Ok(stream.write_all(response.as_bytes()).await?)
         });
     }
 }

@@ -98,7 +98,9 @@ impl<D: Database> Service for DatabaseLog<D> {
         let handler = move |op| {
             Ok(match op {
                 LogOp::Append(record) => LogResponse::Appended(Some(database.append(record)?)),
-                LogOp::Read { from } => LogResponse::Records(database.read()?.into_iter().skip(from as usize).collect()),
+                LogOp::Read { from } => {
+                    LogResponse::Records(database.read()?.into_iter().skip(from as usize).collect())
+                }
             })
         };
         serve(handler).await;

@@ -181,10 +181,10 @@ impl quic::RecvStream for RecvHalf {
         Poll::Ready(read)
     }
 
-    fn stop_sending(&mut self, error_code: u64) {
+    fn stop_sending(&mut self, code: u64) {
         self.has_ended = true;
         // The stream may already be closed.
-        let _ = self.connection.proto().recv_stream(self.id).stop(error_code(error_code));
+        let _ = self.connection.proto().recv_stream(self.id).stop(error_code(code));
     }
 
     fn recv_id(&self) -> quic::StreamId {

@@ -211,7 +211,7 @@ async function addRun(runConfig, response, duration, display) {
 
 function setBusy(busy, isInitial = false) {
   byId("run").disabled = busy && !isInitial;
-  byId("kill-leader").disabled = busy || !currentRun;
+  byId("crash-leader").disabled = busy || !currentRun;
   byId("stop").hidden = !busy;
   byId("state").textContent = busy ? "running" : "";
   document.documentElement.toggleAttribute("data-busy", busy);
@@ -398,7 +398,7 @@ async function describeParity() {
 
 function installListeners() {
   byId("scenario").onchange = () => selectScenario(byId("scenario").value);
-  byId("kill-leader").onclick = () => {
+  byId("crash-leader").onclick = () => {
     const ms = Math.ceil(ringPlayer.view.t);
     ringPlayer.player.stop();
     forkCurrentRun(crashLeaderAction(ms, catalogue.kinds), ms);
@@ -433,10 +433,10 @@ async function start() {
   if (showsLessons) return startLessons(engine, engineLocation);
   ringPlayer = createRingPlayer({
     // Offer no actions while the engine is loading or busy.
-    getActions: (run, target, ms) => (byId("kill-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds))
+    getActions: (run, target, ms) => (byId("crash-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds))
       .map((action) => ({ label: action.label, act: () => forkCurrentRun(action, ms) })),
     onBuy: (client, key, ms) => {
-      if (!byId("kill-leader").disabled) forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
+      if (!byId("crash-leader").disabled) forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
     },
     onSeek: () => updateUrl(),
   });

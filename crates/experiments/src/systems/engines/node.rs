@@ -1,7 +1,7 @@
 //! The engine-independent node: the task that drives the engine, and its request handlers.
 
 use super::mailbox::{Mailbox, NetworkInput, ResponseBatch};
-use super::pending::{ClientRequest, ResponseSender};
+use super::pending::{PendingRequest, ResponseSender};
 use schism::host::Host;
 use schism::host::transport::IncomingRequest;
 use schism::systems::ReconfigureResult;
@@ -24,7 +24,7 @@ pub(crate) trait EngineDriver: 'static {
     fn tick(&mut self);
 
     /// Handles a client request.
-    fn handle_request(&mut self, request: ClientRequest);
+    fn handle_request(&mut self, request: PendingRequest);
 
     /// Handles a request to change the set of voters. The default implementation rejects it.
     fn change_members(&mut self, _voters: HostSet, reply_to: ResponseSender) {
@@ -47,7 +47,7 @@ pub(crate) trait EngineDriver: 'static {
 }
 
 enum EngineRequest {
-    Command(ClientRequest),
+    Command(PendingRequest),
     Members(HostSet, ResponseSender),
 }
 
@@ -131,7 +131,7 @@ impl<E: EngineDriver> supervisor::SupervisedNode for EngineNode<E> {
         let request = match incoming.kind {
             MessageKind::Request => {
                 let ClientRequest { command } = decode(&incoming.payload)?;
-                EngineRequest::Command(ClientRequest { command, reply_to })
+                EngineRequest::Command(PendingRequest { command, reply_to })
             }
             MessageKind::Members => EngineRequest::Members(decode(&incoming.payload)?, reply_to),
             _ => return self.mailbox.receive(incoming).await,

@@ -12,14 +12,14 @@ use tokio::sync::oneshot;
 pub(crate) type ResponseSender = oneshot::Sender<Vec<u8>>;
 
 /// A client request that has not been answered yet.
-pub(crate) struct ClientRequest {
+pub(crate) struct PendingRequest {
     /// The command to execute.
     pub command: Command,
     /// The channel for the response.
     pub reply_to: ResponseSender,
 }
 
-impl ClientRequest {
+impl PendingRequest {
     /// Sends `reply`, ignoring a client that has stopped waiting.
     pub(crate) fn respond(self, reply: &ClientReply) {
         let _ = self.reply_to.send(encode(reply));
@@ -39,12 +39,12 @@ impl ClientRequest {
 /// The requests whose commands have been proposed but not yet applied.
 #[derive(Default)]
 pub(crate) struct PendingProposals {
-    proposed: BTreeMap<RequestId, Vec<ClientRequest>>,
+    proposed: BTreeMap<RequestId, Vec<PendingRequest>>,
 }
 
 impl PendingProposals {
     /// Registers a request whose command was passed to the engine.
-    pub(crate) fn insert(&mut self, request: ClientRequest) {
+    pub(crate) fn insert(&mut self, request: PendingRequest) {
         self.proposed.entry(request.command.request_id).or_default().push(request);
     }
 
@@ -63,7 +63,7 @@ impl PendingProposals {
 
     /// Passes every pending request to `respond`. Called when the node loses leadership and can no longer learn the
     /// outcomes.
-    pub(crate) fn abandon(&mut self, respond: fn(ClientRequest)) {
+    pub(crate) fn abandon(&mut self, respond: fn(PendingRequest)) {
         std::mem::take(&mut self.proposed).into_values().flatten().for_each(respond);
     }
 }

@@ -158,7 +158,7 @@ bugs! {
         "The commit index can be lost in a crash, so a leader that restarts within its term serves reads before \
          it has reapplied acknowledged writes.",
         ("openraft #1511", "https://github.com/databendlabs/openraft/issues/1511"),
-        rarity_reason "The leader must crash and restart before another node is elected. A partition must then prevent a \
+        rare "The leader must crash and restart before another node is elected. A partition must then prevent a \
          majority from accepting its log, but not from confirming its leadership, until a client reads a \
          previously written key.";
     FlushTimeoutIgnored = "flush-timeout-ignored", Storage, Raft,
@@ -182,12 +182,12 @@ bugs! {
     WrittenBehindTorn = "written-behind-torn", Storage, Raft,
         "A restarted node appends to its journal after a torn record, where recovery will never read.",
         ("etcd #6267", "https://github.com/etcd-io/etcd/pull/6267"),
-        rarity_reason "A power loss must tear a journal record, and the node must restart again before the journal is \
+        rare "A power loss must tear a journal record, and the node must restart again before the journal is \
          compacted. `cargo experiments sweep power-loss --system written-behind-torn` finds the bug.";
     HeaderBeforeRows = "header-before-rows", Storage, Raft,
         "The header of a new journal can become durable before the rows that it points to.",
         ("libsql #2200", "https://github.com/tursodatabase/libsql/pull/2200"),
-        rarity_reason "Power must be lost during the few writes that compact the journal. `cargo experiments sweep power-loss \
+        rare "Power must be lost during the few writes that compact the journal. `cargo experiments sweep power-loss \
          --system header-before-rows` finds the bug.";
     SnapshotWithoutSessions = "snapshot-without-sessions", Snapshots, Raft,
         "A snapshot contains the values but not the client sessions.",
@@ -210,7 +210,7 @@ bugs! {
     OlderSnapshotKept = "older-snapshot-kept", Snapshots, Raft,
         "A snapshot that was being built while a newer one was installed overwrites the newer one.",
         ("tsoracle #426", "https://github.com/prisma-risk/tsoracle/pull/426"),
-        rarity_reason "A node must receive a snapshot while it is writing one of its own. `cargo experiments sweep power-loss \
+        rare "A node must receive a snapshot while it is writing one of its own. `cargo experiments sweep power-loss \
          --system older-snapshot-kept` finds the bug, because that scenario takes small, frequent snapshots.";
     SnapshotOfNewestMembers = "snapshot-of-newest-members", Snapshots, Raft,
         "A snapshot records the latest membership in the log, even if it is uncommitted.",
@@ -218,7 +218,7 @@ bugs! {
     FailedInstallTaken = "failed-install-taken", Snapshots, Raft,
         "A snapshot that could not be written to disk is treated as installed.",
         ("atomix #1038", "https://github.com/atomix/atomix/issues/1038"),
-        rarity_reason "Writing a received snapshot must fail, and power must be lost before the next snapshot arrives. `cargo \
+        rare "Writing a received snapshot must fail, and power must be lost before the next snapshot arrives. `cargo \
          experiments fuzz every-fault --system failed-install-taken` finds the bug.";
     ReplyToWrongRequest = "reply-to-wrong-request", Network, Raft,
         "A response that arrives after its request timed out is matched to the next request.",
@@ -230,7 +230,7 @@ bugs! {
         "A deposed leader keeps replicating and sends entries that it received from its successor, as openraft \
          0.9.24 and 0.9.25 do.",
         ("openraft #1184", "https://github.com/databendlabs/openraft/issues/1184"),
-        rarity_reason "The deposed leader must hold its successor's entries while one of its replication tasks and a follower \
+        rare "The deposed leader must hold its successor's entries while one of its replication tasks and a follower \
          are both unaware of the successor. `cargo experiments sweep deposed-leader --system raft-unfenced` \
          finds the bug.";
     VoteIgnoresLog = "vote-ignores-log", Elections, Raft,
@@ -259,7 +259,7 @@ bugs! {
         "A deposed leader reports a command as rejected although it is already in its log and may have been \
          replicated.",
         ("openraft #2095", "https://github.com/databendlabs/openraft/issues/2095"),
-        rarity_reason "The client retries with the same request ID, and the next node responds from the session table. The bug \
+        rare "The client retries with the same request ID, and the next node responds from the session table. The bug \
          is visible only if an entry commits although every attempt during the client's 2.5 s timeout was \
          rejected.";
     SessionsCapped = "sessions-capped", Sessions, Raft,
@@ -272,7 +272,7 @@ bugs! {
         "A leader serves reads without confirmation from a majority while, by its own clock, no other node can \
          have been elected.",
         ("tikv #964", "https://github.com/tikv/tikv/issues/964"),
-        rarity_reason "The leader's clock must run at least a third slow while the leader is partitioned from its peers but \
+        rare "The leader's clock must run at least a third slow while the leader is partitioned from its peers but \
          not from its clients. `cargo experiments sweep clock-drift --system lease-read` finds the bug.";
     StaleLeaderCache = "stale-leader-cache", Reads, Raft,
         "A node caches its leadership status for two seconds and serves reads based on the cached value.",
@@ -283,7 +283,7 @@ bugs! {
     LeaseFromAnswer = "lease-from-answer", Reads, Raft,
         "A leader starts its read lease when the majority responds instead of when it sent the request.",
         ("sofa-jraft #26", "https://github.com/sofastack/sofa-jraft/pull/26"),
-        rarity_reason "This is `lease-read` with a lease that is one round trip longer, so it needs the same conditions. \
+        rare "This is `lease-read` with a lease that is one round trip longer, so it needs the same conditions. \
          `cargo experiments sweep clock-drift --system lease-from-answer` finds the bug.";
     ReadBeforeNoop = "read-before-noop", Reads, Raft,
         "A new leader serves reads at its known commit index before it has committed an entry in its own term.",
@@ -291,7 +291,7 @@ bugs! {
     ValueCacheKept = "value-cache-kept", Reads, Raft,
         "Reads are served from a cache that is updated by applied entries but not by installed snapshots.",
         ("etcd #13883", "https://github.com/etcd-io/etcd/issues/13883"),
-        rarity_reason "A node must install a snapshot, become leader, and serve a key that was last written while it was \
+        rare "A node must install a snapshot, become leader, and serve a key that was last written while it was \
          unavailable, but `every-fault` writes each key several times per second. `cargo experiments fuzz \
          every-fault --system value-cache-kept` finds the bug.";
     CasOutsideLog = "cas-outside-log", Writes, Raft,
@@ -328,7 +328,7 @@ bugs! {
     LeaseByWallClock = "lease-by-wall-clock", Reads, Lease,
         "A primary checks its lease against the wall clock, which can be set back.",
         ("hashicorp/raft #108", "https://github.com/hashicorp/raft/issues/108"),
-        rarity_reason "The primary's clock must be set back after it is partitioned from its peers and before its lease \
+        rare "The primary's clock must be set back after it is partitioned from its peers and before its lease \
          expires. `cargo experiments sweep clock-set-back --system lease-by-wall-clock` finds the bug.";
     QuorumOffByOne = "quorum-off-by-one", Writes, Lease,
         "A primary acknowledges a write that is on one node fewer than a majority.",

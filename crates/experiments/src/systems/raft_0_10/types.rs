@@ -1,4 +1,4 @@
-//! openraft's type parameters, their mapping to the persistent state ([`run_grader::systems::storage::durable`]), and
+//! openraft's type parameters, their mapping to the persistent state ([`schism::systems::storage::durable`]), and
 //! conversions to trace IDs.
 
 use super::runtime::HostRuntime;

@@ -1,4 +1,4 @@
-//! Stores whose client is an external program, the adapter. `docs/REAL.md` specifies the protocol.
+//! Stores whose client is an external program, the adapter. `docs/guides/real-processes.md` specifies the protocol.
 //!
 //! One adapter runs in the network namespace of every host: on client hosts it performs operations, on nodes it reports the
 //! node's role. An adapter that fails ends the run with an error, so that the store is not blamed for it.

@@ -242,13 +242,13 @@ fn unreadable_clojure_objects_are_skipped() {
 fn json_events_are_parsed_as_json() {
     let events = r#"{"process":0,"type":"invoke","f":"write","value":1,"time":-1},
         {"process":0,"type":"ok","f":"write","value":1},
-        {"process":"nemesis","type":"info","f":"kill","value":null},
+        {"process":"nemesis","type":"info","f":"crash","value":null},
         {"process":1,"type":"invoke","f":"read","value":null},
         {"process":1,"type":"ok","f":"read","value":"\u0031\ud83d\ude00"}"#;
     for text in [format!("[{events}]"), format!("[\n  {events}\n]\n"), events.replace("},", "}")] {
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
         let columns = parse_register_history(text.as_bytes(), None).unwrap();
-        assert_eq!((columns.len(), columns.nemesis_events[0].name.as_str()), (2, "kill"));
+        assert_eq!((columns.len(), columns.nemesis_events[0].name.as_str()), (2, "crash"));
         assert_eq!(columns.labels.values.values().next(), Some(&Label::Text("1\u{1f600}".to_owned())));
     }
 }

@@ -7,7 +7,7 @@ use super::state::{Change, Disk, Effects, Machine, OmniPaxos, PaxosEntry, PaxosS
 use crate::systems::engines::cluster::StateMachineSlot;
 use crate::systems::engines::mailbox::{Mailbox, NetworkInput, OutgoingMessage, ResponseBatch};
 use crate::systems::engines::node::EngineDriver;
-use crate::systems::engines::pending::{ClientRequest, PendingProposals};
+use crate::systems::engines::pending::{PendingProposals, PendingRequest};
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::messages::Message;
 use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
@@ -184,7 +184,7 @@ impl EngineDriver for OmniPaxosDriver {
         self.paxos.tick();
     }
 
-    fn handle_request(&mut self, request: ClientRequest) {
+    fn handle_request(&mut self, request: PendingRequest) {
         // OmniPaxos would forward the command, but this node could then not tell whether it was rejected.
         if !self.is_leader() {
             return request.reject(self.leader_hint());
@@ -225,7 +225,7 @@ impl EngineDriver for OmniPaxosDriver {
         }
         if !self.is_leader() {
             // Another leader may still decide these commands.
-            self.pending.abandon(ClientRequest::respond_indeterminate);
+            self.pending.abandon(PendingRequest::respond_indeterminate);
         }
     }
 }

@@ -7,7 +7,7 @@ use super::state::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
 use crate::systems::engines::cluster::StateMachineSlot;
 use crate::systems::engines::mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use crate::systems::engines::node::EngineDriver;
-use crate::systems::engines::pending::{ClientRequest, PendingProposals, ResponseSender, acknowledge};
+use crate::systems::engines::pending::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
 use crate::systems::hooks::ReadMode;
 use schism::host::Host;
 use schism::kv::{Op, Response};
@@ -27,13 +27,13 @@ use std::sync::{Arc, Mutex};
 #[derive(Default)]
 struct PendingReads {
     last_id: u64,
-    new: Vec<ClientRequest>,
-    unconfirmed: BTreeMap<u64, ClientRequest>,
-    confirmed: Vec<(u64, ClientRequest)>,
+    new: Vec<PendingRequest>,
+    unconfirmed: BTreeMap<u64, PendingRequest>,
+    confirmed: Vec<(u64, PendingRequest)>,
 }
 
 impl PendingReads {
-    fn take_all(&mut self) -> Vec<ClientRequest> {
+    fn take_all(&mut self) -> Vec<PendingRequest> {
         let mut all = std::mem::take(&mut self.new);
         all.extend(std::mem::take(&mut self.unconfirmed).into_values());
         all.extend(std::mem::take(&mut self.confirmed).into_iter().map(|(_, request)| request));
@@ -111,7 +111,7 @@ impl RaftRsDriver {
         ready.into_iter().for_each(|(_, request)| self.respond_to_read(request));
     }
 
-    fn respond_to_read(&self, request: ClientRequest) {
+    fn respond_to_read(&self, request: PendingRequest) {
         let (value, term) = (self.replica.read_value(&request.command), self.replica.raw.raft.term);
         let reply = acknowledge(&self.host, &request.command, Response::Value(value), term);
         request.respond(&reply);
@@ -132,7 +132,7 @@ impl EngineDriver for RaftRsDriver {
         self.replica.tick();
     }
 
-    fn handle_request(&mut self, request: ClientRequest) {
+    fn handle_request(&mut self, request: PendingRequest) {
         let is_read = matches!(request.command.op, Op::Get { .. });
         if !self.replica.is_leader() {
             return request.reject(self.replica.leader_hint());

@@ -1,7 +1,7 @@
 //! The behaviour of a raft-rs node that a variant or an injected bug can override.
 
 use super::state::RaftRs;
-use crate::systems::engines::pending::ClientRequest;
+use crate::systems::engines::pending::PendingRequest;
 use crate::systems::hooks;
 
 /// The overridable behaviour of a raft-rs node. The default is correct.
@@ -12,7 +12,7 @@ pub(crate) struct RaftRsHooks {
     /// Whether a process keeps its first election timeout instead of sampling new ones.
     pub has_fixed_election_timeout: bool,
     /// Responds to a request whose command is in the log of a deposed leader.
-    pub on_deposed: fn(ClientRequest),
+    pub on_deposed: fn(PendingRequest),
 }
 
 impl Default for RaftRsHooks {
@@ -21,7 +21,7 @@ impl Default for RaftRsHooks {
             node: hooks::NodeHooks::default(),
             has_fixed_election_timeout: false,
             // Another leader may still commit the command.
-            on_deposed: ClientRequest::respond_indeterminate,
+            on_deposed: PendingRequest::respond_indeterminate,
         }
     }
 }
