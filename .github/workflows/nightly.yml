@@ -10,7 +10,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        check: [lints, platforms, package, examples, pages, languages, course, stores, adapters, deploy]
+        check: [lints, platforms, package, examples, pages, languages, course, stores, adapters, deploy, docs]
     runs-on: ubuntu-latest
     env:
       CHROMIUM: /usr/bin/google-chrome

@@ -203,6 +203,16 @@ fn missing_paths(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
     missing
 }
 
+/// Returns the pages in `docs/` that the book's table of contents does not list.
+fn unlisted_pages(tree: &Tree) -> Vec<String> {
+    tree.keys()
+        .filter_map(|file| file.strip_prefix("docs/"))
+        .filter(|page| page.ends_with(".md") && *page != "SUMMARY.md")
+        .filter(|page| !tree["docs/SUMMARY.md"].contains(&format!("({page})")))
+        .map(|page| format!("docs/{page} is not in docs/SUMMARY.md"))
+        .collect()
+}
+
 fn stray_files(names: impl Iterator<Item = String>, rules: &ArchitectureRules) -> Vec<String> {
     names.filter(|name| !rules.toplevel.contains(name)).map(|name| format!("{name} is not in the code map")).collect()
 }
@@ -242,6 +252,7 @@ fn repository_follows_architecture() {
     errors.extend(undeclared_files(&tree));
     errors.extend(cycles(&tree));
     errors.extend(missing_paths(&tree, &rules));
+    errors.extend(unlisted_pages(&tree));
     errors.extend(stray_files(top.into_iter(), &rules));
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
@@ -335,6 +346,7 @@ fn undeclared_files_stray_files_and_broken_paths_are_reported() {
     let before = missing_paths(&tree, &rules).len();
     tree.insert("docs/extra.md".into(), "See `src/kv/nothing.rs`, [this](missing.md) and `src/kv/store.rs`.".into());
     assert_eq!(missing_paths(&tree, &rules).len(), before + 2);
+    assert_eq!(unlisted_pages(&tree), ["docs/extra.md is not in docs/SUMMARY.md"]);
     let names = ["src", "notes.txt"].map(String::from);
     assert_eq!(stray_files(names.into_iter(), &rules), ["notes.txt is not in the code map"]);
 }

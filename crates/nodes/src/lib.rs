@@ -1,5 +1,6 @@
-//! Runs programs written in any language as the nodes of a simulated cluster (`docs/guides/external-programs.md`), and grades a course in
-//! which students write such programs (`docs/guides/course.md`).
+//! Runs programs written in any language as the nodes of a simulated cluster (`docs/guides/external-programs.md`), and
+//! grades a course in which students write such programs (`docs/guides/course.md`). `docs/reference/node-protocol.md`
+//! specifies the protocol.
 //!
 //! Each node is a child process that runs in lockstep with simulated time. It receives one event as a line of JSON on
 //! standard input, responds with lines on standard output, and is idle until the next event. A run therefore depends
