@@ -335,7 +335,7 @@ impl Sim {
 
     /// Returns the clients' per-second metrics around the server crash.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let header = ["second", "offered", "served in time", "to crashed server", "median ms", "99 % ms"];
+        let header = ["second", "offered", "served in time", "to crashed server", "median ms", "p99 ms"];
         let mut table = EvidenceTable::new("client metrics while one server is down", &header);
         for second in (-2..5).map(|after| SERVER_CRASH_AT_S + f64::from(after)) {
             let offered = self.requests().offered((second, second + 1.0));

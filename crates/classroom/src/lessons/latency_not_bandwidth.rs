@@ -192,7 +192,7 @@ impl Sim {
     /// Builds a table of page loads from the browser's timings and the server's log.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let title = "page loads: browser timings and server log, in ms";
-        let mut table = EvidenceTable::new(title, &["", "median", "90 %"]);
+        let mut table = EvidenceTable::new(title, &["", "median", "p90"]);
         let mut row = |name: &str, field: fn(&PageTimings) -> u64| {
             let [median, high] = [0.5, 0.9].map(|quantile| percentile_ms(self.log().iter().map(field), quantile));
             table.push_cells(&[&name, &median, &high]);

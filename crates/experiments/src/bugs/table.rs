@@ -99,7 +99,7 @@ fn explain_miss(entry: &BugResult) -> Option<String> {
 pub(crate) fn format_markdown(report: &DetectionReport, command: &str) -> String {
     let mut page = format!(
         "# Injected bugs\n\n\
-        This page reports how quickly schism detects deliberately injected bugs. Each bug is modelled on a real one and\n\
+        This page reports how quickly schism detects injected bugs. Each bug is modelled on a real one and\n\
         runs as a separate system, which `cargo experiments` selects with `--system`.\n\n\
         ## Method\n\n\
         All bugs, and the system without a bug, run under the same nemesis: the `every-fault` scenario, which injects\n\
@@ -111,7 +111,7 @@ pub(crate) fn format_markdown(report: &DetectionReport, command: &str) -> String
         {command}  # long-running\n\
         ```\n\n\
         ## Results\n\n\
-        * *Seeds* is the median number of seeds to detection, followed by the number of starting seeds that led to one.\n\
+        * *Seeds* is the median number of seeds to detection, followed by the number of successful starting seeds.\n\
         * *Check* is the highest-priority check that failed in the first detection.\n\
         * *Faults* is the number of faults and single-message faults left in the first failure after shrinking.\n\n\
         | bug | system | layer | behaviour | seeds | check | faults | real-world example |\n\
